@@ -36,21 +36,21 @@ struct AnalysisSource {
   /// Returns the facts about the objects that only a running node knows.
   func facts() async -> LiveConfiguration {
     // Analyzers find the conflicts among Istio's Gateways by themselves.
-    let here: [Finding] = await snapshots.serving.map { $0.unservedListeners + $0.uncoveredHosts } ?? []
-    let anywhere: [Finding] = await configurationReader.gatewayStatus()?.displacements ?? []
-    let closed = features.confinement.feed.findings + (here + anywhere).removingRepeats()
+    let ofLocalGateways: [Finding] = await snapshots.serving.map { $0.unservedListeners + $0.uncoveredHosts } ?? []
+    let displacements: [Finding] = await configurationReader.gatewayStatus()?.displacements ?? []
+    let notInForce = features.confinement.feed.findings + (ofLocalGateways + displacements).removingRepeats()
     // Only the node has the Secrets that decide whether a login can work.
     let guards: GuardSurvey = features.guards
-    let told: [Finding] = guards.gaps.map(\.finding)
+    let guardGaps: [Finding] = guards.gaps.map(\.finding)
     let served: [Finding] = await snapshots.serving?.findings ?? []
-    let logins: [Finding] = served.filter { $0.code == Finding.Code.login && !told.contains($0) }
+    let logins: [Finding] = served.filter { $0.code == Finding.Code.login && !guardGaps.contains($0) }
     let selectors: [Finding] =
       await snapshots.serving.map { ServiceSelector.findings(in: $0.snapshot, cluster.view.control) } ?? []
     return LiveConfiguration(
       objects: "", registry: await registeredObjects(),
       isolatesTenants: cluster.view.control.settings.isolatesTenants ?? settings.isolatesTenants,
       credentialProblems: credentialProblems(),
-      teamFindings: teamNamespaces.findings(in: cluster.view.control.rights.teamNames) + closed + logins
+      teamFindings: teamNamespaces.findings(in: cluster.view.control.rights.teamNames) + notInForce + logins
         + selectors,
       guardFacts: guards.facts(in: cluster.view.control), compilerFindings: await snapshots.compilerWarnings,
       domain: await snapshots.serving?.snapshot.settings.domain)
@@ -59,16 +59,19 @@ struct AnalysisSource {
   /// Workloads as Pods, and the Services that they imply, as YAML.
   private func registeredObjects() async -> String {
     guard let snapshot = await snapshots.serving?.snapshot else { return "" }
+    // By service host: the labels of its workloads in other sites, each as a YAML mapping.
     var imported: [String: Set<String>] = [:]
     for workload in snapshot.workloads where workload.site != nil {
       imported[ExportedService.host(workload.service ?? "", in: workload.namespace), default: []].insert(
         Self.mapping(workload.labels))
     }
-    let services = snapshot.services.filter { !$0.isUnlisted && !$0.isBareName }.filter {
-      $0.origin == .registration || ($0.origin == .serviceImport && ExportedService.wholeHost(of: $0.host) == nil)
-    }.sorted {
-      $0.precedes($1)
-    }.map { document(of: $0, imported: imported[$0.host] ?? []) }
+    func isImplied(_ service: Service) -> Bool {
+      if service.isUnlisted || service.isBareName { return false }
+      if service.origin == .serviceImport { return ExportedService.wholeHost(of: service.host) == nil }
+      return service.origin == .registration
+    }
+    let implied = snapshot.services.filter(isImplied).sorted { $0.precedes($1) }
+    let services = implied.map { document(of: $0, imported: imported[$0.host] ?? []) }
     return (snapshot.workloads.ofThisSite.map(Self.pod) + services).joined(separator: "---\n")
   }
 

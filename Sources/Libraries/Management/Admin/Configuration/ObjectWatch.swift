@@ -20,11 +20,11 @@ struct ObjectWatch {
 
   private func send(_ filter: ObjectFilter, to exchange: HTTPExchange) async {
     _ = await catchingUp.isDone()
-    var told = ToldObjects()
+    var sent = SentObjects()
     for await _ in cluster.changes() {
       let control = cluster.view.control
-      guard told.isBehind(control) else { continue }
-      for event in told.catchUp(with: control, filter, await configurationReader.objectStatus()) {
+      guard sent.isBehind(control) else { continue }
+      for event in sent.catchUp(with: control, filter, await configurationReader.objectStatus()) {
         exchange.send(json: event)
       }
     }
@@ -33,7 +33,7 @@ struct ObjectWatch {
 }
 
 /// The objects that a watcher has been sent.
-private struct ToldObjects {
+private struct SentObjects {
   private var objects: [RecordKey: StoredObjectInfo] = [:]
   private var revision: LogIndex?
   /// Tracked separately, because allocating an address to a host creates no revision.
@@ -50,12 +50,15 @@ private struct ToldObjects {
       revision = control.revision
       addresses = control.addresses
     }
-    let written = written(with: control, filter, status)
-    return addresses == control.addresses ? written : written + addressed(with: control, status)
+    let ofRevisions = revisionEvents(in: control, filter, status)
+    if addresses == control.addresses { return ofRevisions }
+    return ofRevisions + addressEvents(in: control, status)
   }
 
-  private mutating func written(
-    with control: ControlState, _ filter: ObjectFilter, _ status: ObjectStatus
+  /// The events of each revision since the last call. On the first call, or if the history does not cover those revisions,
+  /// compares what the watcher has with the present objects instead.
+  private mutating func revisionEvents(
+    in control: ControlState, _ filter: ObjectFilter, _ status: ObjectStatus
   ) -> [ObjectEvent] {
     guard let revision, let later = control.revisions.later(than: revision), later.last?.number == control.revision else {
       return events(Set(objects.keys).union(control.objects.keys), in: control.objects, filter, status)
@@ -66,7 +69,7 @@ private struct ToldObjects {
   }
 
   /// The objects whose allocated addresses are new or have changed since they were sent to the watcher.
-  private mutating func addressed(with control: ControlState, _ status: ObjectStatus) -> [ObjectEvent] {
+  private mutating func addressEvents(in control: ControlState, _ status: ObjectStatus) -> [ObjectEvent] {
     var events: [ObjectEvent] = []
     for key in objects.keys.sorted() where key.kind == ObjectKind.serviceEntry.rawValue {
       guard let stored = control.objects[key], let object = StoredObjectInfo(key, stored, status),
@@ -78,6 +81,7 @@ private struct ToldObjects {
     return events
   }
 
+  /// Returns the events that bring the watcher up to `state` for these keys, deletions first, and records them as sent.
   private mutating func events(
     _ keys: Set<RecordKey>, in state: ObjectTable, _ filter: ObjectFilter,
     _ status: ObjectStatus
@@ -89,16 +93,16 @@ private struct ToldObjects {
     }
     for key in ordered where filter.admits(key) {
       guard let stored = state[key] else { continue }
-      let known = objects[key]
-      if known?.resourceVersion == stored.version.number { continue }
+      let lastSent = objects[key]
+      if lastSent?.resourceVersion == stored.version.number { continue }
       guard let object = StoredObjectInfo(key, stored, status) else { continue }
       objects[key] = object
       // The object was deleted and recreated between two checks, so send both events.
-      if let known, known.creationIndex != object.creationIndex {
-        events.append(ObjectEvent(type: .deleted, object: known))
+      if let lastSent, lastSent.creationIndex != object.creationIndex {
+        events.append(ObjectEvent(type: .deleted, object: lastSent))
         events.append(ObjectEvent(type: .added, object: object))
       } else {
-        events.append(ObjectEvent(type: known == nil ? .added : .modified, object: object))
+        events.append(ObjectEvent(type: lastSent == nil ? .added : .modified, object: object))
       }
     }
     return events

@@ -38,8 +38,9 @@ public actor StartupCatchUp: NodeComponent {
 
   /// Drops the events of the revisions that this node has only caught up with, since it does not know when they were made.
   public func witnessed(among events: [ClusterEvent]) -> [ClusterEvent] {
-    let newestOld: UInt64 = revisionCaughtUp ?? (isFounder ? 0 : .max)
-    return events.filter { event in event.revision.map { $0 > newestOld } ?? true }
+    // Until the catch-up is done, any revision may be an old one, except on the founder.
+    let newestUnwitnessed: UInt64 = revisionCaughtUp ?? (isFounder ? 0 : .max)
+    return events.filter { event in event.revision.map { $0 > newestUnwitnessed } ?? true }
   }
 
   /// The first leader of a cluster has seen all of its changes.
@@ -62,6 +63,7 @@ public actor StartupCatchUp: NodeComponent {
     become(.late)
   }
 
+  /// Changes the state and wakes the waiting requests. `done` is final, whereas `late` can still become `done`.
   private func become(_ next: State) {
     guard state != .done else { return }
     state = next

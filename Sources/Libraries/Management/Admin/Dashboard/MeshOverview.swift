@@ -25,12 +25,13 @@ struct MeshOverview: Sendable {
 
 /// Caches the overview for all viewers, and rebuilds it after a change.
 actor OverviewCache {
+  /// What an overview was built from. It is rebuilt when this changes.
   private struct State: Equatable {
     var traffic: UInt64
-    var known: Known
+    var versions: InputVersions
   }
   /// The inputs that endpoints are derived from.
-  private struct Known: Equatable {
+  private struct InputVersions: Equatable {
     var revision: UInt64
     var registry: UInt64
     var members: [MemberState]
@@ -44,9 +45,9 @@ actor OverviewCache {
   private let clock: WallClock
   private var guards: (revisions: SIMD3<UInt64>, open: [OpenGuard]) = (.zero, [])
   private var undiscoveredHosts: [String: String] = [:]
-  private var gateways: (of: Known, closed: [ClosedGateway])?
+  private var gateways: (of: InputVersions, closed: [ClosedGateway])?
   private var last: (state: State, overview: MeshOverview)?
-  private var endpoints: (of: Known, endpoints: ServiceEndpoints)?
+  private var endpoints: (of: InputVersions, endpoints: ServiceEndpoints)?
 
   init(
     _ collection: TrafficCollection, cluster: ClusterRuntime, proxy: ProxyRuntime, snapshots: SnapshotPublisher,
@@ -65,14 +66,15 @@ actor OverviewCache {
     let traffic = await collection.traffic()
     let snapshot = proxy.snapshot
     let view = cluster.view
-    let known = Known(
+    let versions = InputVersions(
       revision: snapshot?.revision ?? 0, registry: snapshot?.registryVersion ?? 0, members: view.members.map(\.state))
-    let state = State(traffic: traffic.number, known: known)
+    let state = State(traffic: traffic.number, versions: versions)
     if let last, last.state == state { return last.overview }
-    let endpoints = endpoints(known, snapshot, view)
-    let graph = MeshGraph(endpoints.services, traffic.calls, after: last?.state.known == known ? last?.overview.graph : nil)
+    let endpoints = endpoints(versions, snapshot, view)
+    let graphOfSameEndpoints = last?.state.versions == versions ? last?.overview.graph : nil
+    let graph = MeshGraph(endpoints.services, traffic.calls, after: graphOfSameEndpoints)
     var facts = facts(traffic, view, endpoints)
-    facts.closedGateways = closedGateways(known, view)
+    facts.closedGateways = closedGateways(versions, view)
     let overview = MeshOverview(
       traffic: traffic, endpoints: endpoints, graph: graph, facts: facts, health: MeshHealth(graph, facts), shape: graph.shape)
     last = (state, overview)
@@ -90,14 +92,14 @@ actor OverviewCache {
     }
   }
 
-  private func closedGateways(_ state: Known, _ view: ClusterView) -> [MeshHealth.Facts.ClosedGateway] {
+  private func closedGateways(_ state: InputVersions, _ view: ClusterView) -> [MeshHealth.Facts.ClosedGateway] {
     if gateways?.of != state { gateways = (state, features.guards.closedGateways(in: view)) }
     return (gateways?.closed ?? []).map {
       MeshHealth.Facts.ClosedGateway(object: "\($0.object)", reason: $0.reason, remedy: $0.remedy, deadNodes: $0.deadNodes)
     }
   }
 
-  private func endpoints(_ state: Known, _ snapshot: MeshSnapshot?, _ view: ClusterView) -> ServiceEndpoints {
+  private func endpoints(_ state: InputVersions, _ snapshot: MeshSnapshot?, _ view: ClusterView) -> ServiceEndpoints {
     guard let snapshot else { return ServiceEndpoints() }
     if let endpoints, endpoints.of == state { return endpoints.endpoints }
     let found = ServiceEndpoints(snapshot, view)
@@ -105,6 +107,7 @@ actor OverviewCache {
     return found
   }
 
+  /// The nodes that calls went to, and that no longer run and have left the cluster or are leaving it.
   private func removedNodes(in calls: CallBreakdown, _ view: ClusterView) -> Set<String> {
     Set(calls.rows.map(\.source.toNode)).filter { text in
       // A node of another site is written with a dot, so it is not a valid `NodeName` and is skipped.
@@ -116,8 +119,9 @@ actor OverviewCache {
   private func facts(_ traffic: MeshTraffic, _ view: ClusterView, _ endpoints: ServiceEndpoints) -> MeshHealth.Facts {
     var facts = MeshHealth.Facts(now: clock.milliseconds())
     let now = EventLoop.monotonicNow()
-    facts.nodes = view.members.filter { $0.state != .left && ($0.state.isLive || !view.isInMaintenance($0.name)) }.map {
-      member in
+    // A node that is down on purpose, because it was stopped or is in maintenance, is no fault.
+    let expected = view.members.filter { $0.state != .left && ($0.state.isLive || !view.isInMaintenance($0.name)) }
+    facts.nodes = expected.map { member in
       let isDead = member.state == .dead
       let age = UInt64(max(0, (now - member.since).inMilliseconds))
       let deadSince = isDead ? facts.now - min(facts.now, age) : nil

@@ -13,6 +13,10 @@ struct ServiceCircumstances {
   let view: ClusterView
   let endpoints: ServiceEndpoints
 
+  /// Adds promotions and crashed, gone or ejected replicas. For services that may have a problem, it also adds their hosts, and
+  /// which replicas are unhealthy, flapping or still starting.
+  ///
+  /// - Parameter flapping: the workloads whose health keeps changing, as `namespace/name@node`.
   func add(to facts: inout MeshHealth.Facts, flapping: Set<String>) {
     for record in ReleaseRecord.all(in: view.control) where record.release.phase == .succeeded {
       facts.promotions[record.id] = MeshHealth.Facts.Promotion(
@@ -25,7 +29,8 @@ struct ServiceCircumstances {
     facts.goneReplicas = Set(Set(facts.breakdown.rows.map(\.source)).filter(isGone).compactMap(\.workload))
     for ejected in facts.ejected.keys { facts.ejectedReplicas[ejected] = replica(at: ejected) }
     for service in endpoints.services where service.party.kind == .service {
-      guard service.endpointsUp < max(1, service.endpoints) || !flapping.isEmpty else { continue }
+      let lacksEndpoints = service.endpointsUp < max(1, service.endpoints)
+      guard lacksEndpoints || !flapping.isEmpty else { continue }
       let id = service.party.id
       let places = endpoints.places[id] ?? []
       if places.isEmpty {
@@ -52,6 +57,7 @@ struct ServiceCircumstances {
     }
   }
 
+  /// Whether the called replica no longer exists, although its node runs: it is neither an endpoint nor registered.
   private func isGone(_ source: CallSource) -> Bool {
     guard let node = try? NodeName(source.toNode), view.member(node)?.state.isLive == true,
       let namespace = try? DNSLabel(source.called.namespace), let name = try? DNSLabel(source.replica)
@@ -64,11 +70,11 @@ struct ServiceCircumstances {
   /// Names the replica behind an ejected endpoint. Only the address of a replica's first port is known, so the host is compared first.
   private func replica(at ejected: MeshHealth.Facts.EjectedEndpoint) -> String? {
     func host(_ address: String) -> Substring { address.prefix(upTo: address.lastIndex(of: ":") ?? address.endIndex) }
-    let near = (endpoints.places[ejected.service] ?? []).filter { place in
+    let onSameHost = (endpoints.places[ejected.service] ?? []).filter { place in
       let isOnNode = ejected.node == nil || ejected.node == place.node?.string
       return isOnNode && host(place.address) == host(ejected.address)
     }
-    let found = near.count == 1 ? near : near.filter { $0.address == ejected.address }
+    let found = onSameHost.count == 1 ? onSameHost : onSameHost.filter { $0.address == ejected.address }
     guard found.count == 1, let node = found[0].node else { return nil }
     return "\(found[0].name) on \(node)"
   }

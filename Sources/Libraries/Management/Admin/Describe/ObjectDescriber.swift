@@ -60,13 +60,16 @@ struct ObjectDescriber {
     }
   }
 
+  /// The section that says why these workloads are not healthy; empty if no reason is known.
+  ///
+  /// - Parameter service: the service being described, for which a workload may have a separate health check.
   private func failedChecks(of workloads: [WorkloadFacts], in service: String? = nil) async -> [DescriptionInfo.Section] {
     let wanted = Set(workloads.map { [$0.namespace, $0.name, $0.node.string] })
     let listed = serviceDirectory.workloads().filter { wanted.contains([$0.namespace, $0.name, $0.node]) }
-    let checked = service.flatMap { name in
+    let serviceWithFailedCheck = service.flatMap { name in
       workloads.contains { FailoverLabels.results(in: $0.labels)[name] == false } ? name : nil
     }
-    let lines = await healthFailures.addingReasons(to: listed, in: checked).compactMap { workload in
+    let lines = await healthFailures.addingReasons(to: listed, in: serviceWithFailedCheck).compactMap { workload in
       workload.reason.map { "\(workload.name) on \(workload.node): \($0)" }
     }
     return lines.isEmpty ? [] : [DescriptionInfo.Section("Not healthy", Array(lines.prefix(AdminLimits.endpointsShownMax)))]
@@ -95,8 +98,10 @@ struct ObjectDescriber {
     if let selector = ServiceSelector(of: service, in: cluster.view.control) {
       sections[0].lines.append("selector: \(selector)")
     }
-    let told = problems.causes.map(ProblemInfo.init).map { "\($0.level): \($0.message)" + ($0.remedy.map { "; \($0)" } ?? "") }
-    sections.append(DescriptionInfo.Section("Problems", told))
+    let problemLines = problems.causes.map(ProblemInfo.init).map {
+      "\($0.level): \($0.message)" + ($0.remedy.map { "; \($0)" } ?? "")
+    }
+    sections.append(DescriptionInfo.Section("Problems", problemLines))
     sections.append(DescriptionInfo.Section("Destinations", clusters.map { Self.line($0, snapshot) }))
     sections.append(DescriptionInfo.Section("Endpoints", Self.endpoints(clusters, snapshot, problems)))
     let routed = routes(to: service.host, snapshot)
@@ -184,15 +189,15 @@ struct ObjectDescriber {
       cluster.subset == nil && cluster.endpoints.contains { $0.workload == index }
     }
     let labels = workload.labels.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }.joined(separator: ", ")
-    let own = behind.flatMap(\.endpoints).filter { $0.workload == index }
-    let addresses = Set(own.map { AddressForm.hostPort($0.address, $0.port) }).sorted()
+    let ownEndpoints = behind.flatMap(\.endpoints).filter { $0.workload == index }
+    let addresses = Set(ownEndpoints.map { AddressForm.hostPort($0.address, $0.port) }).sorted()
     var sections = [
       DescriptionInfo.Section(
         "Workload \(workload.namespace)/\(workload.name) on \(workload.node)",
         [
           "address: \(addresses.joined(separator: ", "))", "identity: \(workload.principal)", "labels: \(labels)",
-          "health: \(own.first?.health.rawValue ?? "no endpoint of a service")",
-          "locality: \(own.first.map { "\($0.locality)" } ?? "-"), weight \(own.first?.weight ?? 1)",
+          "health: \(ownEndpoints.first?.health.rawValue ?? "no endpoint of a service")",
+          "locality: \(ownEndpoints.first.map { "\($0.locality)" } ?? "-"), weight \(ownEndpoints.first?.weight ?? 1)",
           "services: " + behind.map { "\($0.host):\($0.port)" }.joined(separator: ", "),
         ])
     ]

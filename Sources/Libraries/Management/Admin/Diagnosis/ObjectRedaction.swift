@@ -12,6 +12,7 @@ enum ObjectRedaction {
     case .null, .bool: return node
     case .int, .double: return path.contains(where: freeForm.contains) ? made(.string(Redaction.mark)) : node
     case .string(let text):
+      // The mesh's ConfigMap holds its settings as YAML within a string, which is redacted field by field.
       if path == ["data", "mesh"], let settings = YAMLParser.parse(Array(text.utf8)).documents.first {
         return made(.string(hidden(settings, at: ["mesh"]).yaml))
       }
@@ -21,9 +22,9 @@ enum ObjectRedaction {
       return made(
         .mapping(
           entries.map { entry in
-            // The condition's `key` says what its values are.
-            let isKnown = path.last == "when" && namesIdentityOrAddress(node["key"])
-            let value = isKnown ? entry.value : hidden(entry.value, at: path + [entry.key])
+            // In a policy's `when` condition, `key` says what the values are. Identities and addresses may be shown.
+            let isHarmlessCondition = path.last == "when" && namesIdentityOrAddress(node["key"])
+            let value = isHarmlessCondition ? entry.value : hidden(entry.value, at: path + [entry.key])
             return YAMLEntry(key: entry.key, position: entry.position, value: value)
           }))
     }
@@ -34,6 +35,8 @@ enum ObjectRedaction {
     return ["source.", "remote.", "destination.", "connection."].contains(where: text.hasPrefix)
   }
 
+  /// Whether the string at this path may be shown: its field or its parent is listed as safe, and it lies neither in a
+  /// free-form field nor among the values of headers or query parameters.
   private static func isHarmless(at path: [String]) -> Bool {
     guard let key = path.last else { return false }
     let parent = path.dropLast().last ?? ""
@@ -43,7 +46,7 @@ enum ObjectRedaction {
       return ["name", "type"].contains(key) && path.contains("rules")
     }
     if path.dropLast().contains(where: ["headers", "queryParams", "withoutHeaders"].contains) { return key == "remove" }
-    return fields.contains(key) || holders.contains(parent)
+    return fields.contains(key) || harmlessParents.contains(parent)
   }
 
   /// Free-form fields, in which a key's name does not show whether its value is harmless.
@@ -53,7 +56,7 @@ enum ObjectRedaction {
   ]
 
   /// Fields of which all members are harmless: labels, and matches of the parts of a URL other than its query.
-  private static let holders = words(
+  private static let harmlessParents = words(
     """
     labels matchLabels selector sourceLabels uri authority method scheme path allowOrigins timeouts ports
     """)

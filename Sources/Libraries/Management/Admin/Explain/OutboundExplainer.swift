@@ -17,6 +17,7 @@ struct OutboundExplainer {
 
   private var table: TCPRouteTable { snapshot.tcp[sender.outbound] }
   private var zone: MeshZone { MeshZone(table: sender.outbound, in: snapshot) }
+  private var isSenderInContainer: Bool { IPAddress(sender.address).flatMap(PrivateNetworks.at)?.container != nil }
 
   /// - Parameter target: its `isOpaque` and `passedTo` are updated to match the route.
   func route(_ request: ExplainRequest, _ target: inout ExplainTarget) async throws -> Explanation {
@@ -42,6 +43,8 @@ struct OutboundExplainer {
     return explanation
   }
 
+  /// The route of a captured call: resolves the host as the application would, and routes by the first address. The explanation
+  /// ends early if the host does not resolve, or is a loopback address.
   private func route(_ target: inout ExplainTarget, capturedAt called: TCPRequest) async -> Explanation {
     let host = String(decoding: called.host, as: UTF8.self)
     let workloads = WorkloadAddresses.onThisHost(snapshot)
@@ -53,7 +56,7 @@ struct OutboundExplainer {
         explanation.end(as: .passthrough, "\(address) is a loopback address, and calls to those do not pass the mesh")
       } else if let missing = UnexportedService(called.host, port: called.port, snapshot) {
         explanation.end(as: .notFound, "the name does not resolve: \(missing.reply.body)")
-      } else if IPAddress(sender.address).flatMap(PrivateNetworks.at)?.container != nil {
+      } else if isSenderInContainer {
         explanation.end(
           as: .passthrough,
           "\(host) is no name of the mesh or of this host's name servers; if the container's engine knows it, explain its address"
@@ -71,22 +74,23 @@ struct OutboundExplainer {
         snapshots.portOwners.ask(about: .ip(address, port: called.port), of: other) { done.resume(returning: $0) }
       }
     }
-    let all = (addresses ?? []).map {
+    let destinations = (addresses ?? []).map {
       CapturedDestination(
         $0.bytes, text: $0.description, port: called.port, owner: $0 == address ? owner.workload : nil, in: names, workloads)
     }
-    var destination = all[0]
+    var destination = destinations[0]
     destination.request.serverName = called.serverName
     if !destination.readsRequests { target.isOpaque = true }
-    let pinned = Set(all.filter { $0.request.host == destination.request.host }.compactMap(\.pinnedEndpoint))
+    let pinned = Set(destinations.filter { $0.request.host == destination.request.host }.compactMap(\.pinnedEndpoint))
     var explanation = Explanation(
       target.isOpaque ? nil : target.head, capturedAs: destination, pinnedTo: pinned, byTables: sender.outbound, snapshot)
     explanation.port = called.port
     if target.isOpaque { explanation.authority = host }
-    if called.address.isEmpty {
+    let isCalledByName = called.address.isEmpty
+    if isCalledByName {
       explanation.add(address: "\(host) resolves to \((addresses ?? []).map(\.description).joined(separator: ", "))")
     }
-    if IPAddress(sender.address).flatMap(PrivateNetworks.at)?.container != nil, called.address.isEmpty, !host.contains(".") {
+    if isSenderInContainer, isCalledByName, !host.contains(".") {
       explanation.add(
         address:
           "Docker answers instead if it knows \(host) as the caller itself, or as another container; then explain that address")
@@ -95,6 +99,8 @@ struct OutboundExplainer {
     return explanation
   }
 
+  /// The route of a call that names its host to the proxy. A call to a forwarded port among `listeners` goes to the host behind
+  /// that port.
   private func route(_ target: inout ExplainTarget, besides listeners: [ProxyListener]) async -> Explanation {
     var called = target.connection
     for listener in listeners where listener.address.port == called.port {

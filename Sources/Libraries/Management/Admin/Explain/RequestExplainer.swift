@@ -16,7 +16,8 @@ struct RequestExplainer {
   let node: NodeServices
   private var limits: RateLimitExplainer { node.rateLimitExplainer }
 
-  /// Only the sender's node has its routes.
+  /// Explains the request on a node that runs its sender, since only such a node has the sender's routes. This node is
+  /// preferred, then a live one.
   func explain(_ request: ExplainRequest) async throws -> ExplainAnswer {
     let senders = try await node.snapshots.servedSnapshot(on: node.name).workloads.ofThisSite.filter { facts in
       facts.namespace == request.namespace && (facts.name == request.from || facts.app == request.from)
@@ -26,6 +27,8 @@ struct RequestExplainer {
     return try await node.nodeInspection.explain(request, on: live ?? first)
   }
 
+  /// Explains the request from this node's snapshot: as it enters a gateway if it names a gateway port, and else as it leaves a
+  /// local workload.
   func explainHere(_ request: ExplainRequest) async throws -> ExplainAnswer {
     let snapshot = try await node.snapshots.servedSnapshot(on: node.name)
     let underscores = request.gatewayPort == nil ? .allow : snapshot.settings.proxy.underscores
@@ -37,11 +40,11 @@ struct RequestExplainer {
     if target.isOpaque { return try await node.connectionExplainer.explain(request, target, snapshot) }
     var explanation: Explanation
     let caller: ExplainCaller
-    var entered: GatewayListener?
+    var enteredGateway: GatewayListener?
     var responsePolicies: [ResponsePolicy] = []
     if let port = request.gatewayPort {
       let gateway = try await gateway(port, at: request.gatewayAddress, for: target, snapshot)
-      entered = gateway
+      enteredGateway = gateway
       caller = ExplainCaller(snapshot.localWorkloads[gateway.localWorkload])
       let asked: RequestHead = target.head
       if let reply = gateway.applyHeadRules(to: &target.head, in: snapshot) {
@@ -72,7 +75,7 @@ struct RequestExplainer {
       if request.caller != nil { explanation.add(caller: caller.words(snapshot)) }
     }
     var found = await answer(request, target, explanation, from: caller, snapshot)
-    if let entered { await addState(of: entered, to: &found) }
+    if let enteredGateway { await addState(of: enteredGateway, to: &found) }
     if !responsePolicies.isEmpty {
       found.notes += ResponsePolicyReport(await node.snapshots.serving).notes(about: responsePolicies)
     }
@@ -136,14 +139,15 @@ struct RequestExplainer {
     return Explanation.Place(name, access, keys, call, at: UInt64(max(0, node.clock.seconds)))
   }
 
-  /// The destinations that have policies, each with the callers that it allows.
+  /// The policies and rate limits that the request meets at each receiver. A server outside the mesh is left out unless
+  /// policies apply to it.
   private func places(
     at receivers: [ExplainReceiver], of target: ExplainTarget, by explanation: Explanation, from caller: ExplainCaller,
     _ snapshot: MeshSnapshot
   ) async -> [(place: Explanation.Place, limits: [Explanation.RateLimitView])] {
     var places: [(place: Explanation.Place, limits: [Explanation.RateLimitView])] = []
     var borrowed = PeerKeySets()
-    var lenders = Set<String>()
+    var askedNodes = Set<String>()
     let atWorkload: RequestHead = explanation.delivered(target.head, by: PathNormalization(snapshot.settings.pathNormalization))
     for receiver in receivers {
       var delivered = target
@@ -152,8 +156,9 @@ struct RequestExplainer {
       let call = delivered.call(from: caller, to: receiver.address, port: receiver.port)
       if let (workload, node) = receiver.workload {
         let access = await self.node.snapshots.access(toWorkload: "\(workload)@\(node)", as: receiver.service)
+        // This node may lack key sets that the receiver's token rules need. Ask the receiver's node for them, once per node.
         let lacking = borrowed.lacking(for: access.tokens, self.node.features.keyServers)
-        if !lacking.isEmpty, lenders.insert(node).inserted,
+        if !lacking.isEmpty, askedNodes.insert(node).inserted,
           let keys = try? await self.node.nodeInspection.keySets(lacking, on: NodeName(node))
         {
           borrowed.add(keys)

@@ -27,6 +27,8 @@ struct GatewayDirectory {
     }.sorted { ($0.namespace, $0.name, $0.node) < ($1.namespace, $1.name, $1.node) }
   }
 
+  /// Starts a gateway on this node. The reply lists its open ports, and the ports that are not open: its own, and any that were
+  /// not failing before.
   func add(_ request: GatewayDefinition) async throws -> GatewayReply {
     var gateway = request
     gateway.addresses = request.addresses.map(AddressForm.canonical)
@@ -37,21 +39,23 @@ struct GatewayDirectory {
       throw AdminFailure(
         code: .conflict, message: "\(settings.name) has a workload \(gateway.key); give the gateway another name")
     }
-    let before = await snapshots.serving?.unopened ?? []
+    let unopenedBefore = await snapshots.serving?.unopened ?? []
     try await localGateways.add(gateway)
     var reply = GatewayReply(message: "gateway \(gateway.key) runs on \(settings.name)", open: [], problems: [])
     guard let serving = await snapshots.serving else { return reply }
     let snapshot = serving.snapshot
     let key = "\(gateway.key)@\(settings.name)"
-    let own = snapshot.gateways.filter { snapshot.workloads[snapshot.localWorkloads[$0.localWorkload].workload].key == key }
-    let wanted = Set(
-      own.flatMap { listener in
+    let gatewayListeners = snapshot.gateways.filter {
+      snapshot.workloads[snapshot.localWorkloads[$0.localWorkload].workload].key == key
+    }
+    let gatewayAddresses = Set(
+      gatewayListeners.flatMap { listener in
         (listener.bind.map { [$0] } ?? settings.hosts.all).map {
           GatewayBinding(port: listener.port, bind: $0, isUDP: listener.role.isUDP).name
         }
       })
-    let closed = serving.unopened.filter { wanted.contains($0.address) || !before.contains($0) }
-    reply.open = wanted.subtracting(serving.listeners.filter { $0.error != nil }.map(\.listener.name)).sorted()
+    let closed = serving.unopened.filter { gatewayAddresses.contains($0.address) || !unopenedBefore.contains($0) }
+    reply.open = gatewayAddresses.subtracting(serving.listeners.filter { $0.error != nil }.map(\.listener.name)).sorted()
     reply.problems = closed.map { "\($0.address) is not open for \($0.gateways.joined(separator: ", ")): \($0.reason)" }
     return reply
   }

@@ -73,7 +73,10 @@ struct GatewayProbe {
       let status: Int? = try await askBackend(for: url, at: isListener)
       if status == 403 { try await way.checkTargetPolicies(with: node.requestExplainer) }
       // The direct call to the backend skips the route's path rewrite, so its status may differ.
-      if let status, status >= 400, status == response?.status || !way.rewritesPath { result.status = status }
+      if let status, status >= 400 {
+        let appliesToClients = status == response?.status || !way.rewritesPath
+        if appliesToClients { result.status = status }
+      }
       if let response, response.status >= 500 {
         throw Failure(
           .gateway,

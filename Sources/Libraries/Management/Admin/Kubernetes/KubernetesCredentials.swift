@@ -22,6 +22,8 @@ struct KubernetesCredentials {
 
   private var rights: Rights { cluster.view.control.rights }
 
+  /// Issues a client certificate for the public key in the request. A request with an `id` renews that recorded kubeconfig; any
+  /// other gets a record if `record` writes one.
   func grant(_ request: KubernetesAccessRequest) async throws -> KubernetesAccess {
     guard let client else {
       throw AdminFailure.invalid("certificates are issued through the admin socket only")
@@ -74,13 +76,18 @@ struct KubernetesCredentials {
     return ["node": settings.name.string]
   }
 
+  /// Records a new kubeconfig in the Raft log, so that it can be revoked. Returns no record if none is called for, and a
+  /// warning instead of the record if an optional one could not be written.
+  ///
   /// Earlier releases issued kubeconfigs without a quorum, which stays possible until the cluster is hardened. The first record
   /// prevents a downgrade to those releases, so it is written only on request.
   private func record(_ user: APIUser, in namespaces: [DNSLabel], _ request: KubernetesAccessRequest, _ client: AuditedClient)
     async throws -> (KubeconfigRecord?, warning: String?)
   {
     let isRequired = rights.isHardened || !namespaces.isEmpty || request.needsRecord == true
-    guard isRequired || rights != Rights() else { return (nil, nil) }
+    let usesRightsAlready = rights != Rights()
+    guard isRequired || usesRightsAlready else { return (nil, nil) }
+    // Older clients do not send `isEmbedded`, and expect a kubeconfig without a record.
     guard let isEmbedded = request.isEmbedded else {
       guard isRequired else { return (nil, nil) }
       throw denial("use a kubeconfig without a record", needs: "a recorded one", "run: mesh-node cluster kubeconfig", client)

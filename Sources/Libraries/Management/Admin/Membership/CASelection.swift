@@ -15,10 +15,12 @@ struct CASelection {
   let changes: ConfigurationChanges
 
   private static let timeout: Duration = .seconds(60)
+  /// The id that stands for the nodes' own CAs.
+  private static let builtInID: UInt64 = 0
 
   func authority() -> AuthorityInfo {
     let operators = nodeCA.operatorAuthority
-    let behind = cluster.view.nodesWithout(operators?.id ?? 0)
+    let behind = cluster.view.nodesWithout(operators?.id ?? Self.builtInID)
     return AuthorityInfo(
       source: operators == nil ? "built-in" : "operator",
       subject: (operators?.certificate ?? nodeCA.certificate).subject,
@@ -38,7 +40,7 @@ struct CASelection {
     let text = "apiVersion: v1\nkind: Secret\nmetadata: { name: \(key.name), namespace: \(key.namespace) }\ndata:\n\(data)"
     let change = ConfigChange(.apply([ConfigSource(name: key.name, text: text)], isStrict: false), author: changes.author)
     _ = try await changes.change(change, wait: true, milliseconds: 15_000)
-    try await goOver(to: new.id)
+    try await awaitSwitch(to: new.id)
     let end = new.above.map(\.notAfter).min().map { UTCTime.text(seconds: $0) } ?? "-"
     return ["message": "\(new.certificate.subject) signs all certificates; it ends at \(end)"]
   }
@@ -48,11 +50,12 @@ struct CASelection {
     let name = ConfigChange.ObjectName(kind: key.kind, namespace: key.namespace, name: key.name)
     let change = ConfigChange(.delete([name], heldBy: [], ignoresMissing: true), author: changes.author)
     _ = try await changes.change(change, wait: true, milliseconds: 15_000)
-    try await goOver(to: 0)
+    try await awaitSwitch(to: Self.builtInID)
     return ["message": "the nodes' own authorities sign all certificates"]
   }
 
-  private func goOver(to authority: UInt64) async throws {
+  /// Waits until no live node has or trusts certificates of another CA.
+  private func awaitSwitch(to authority: UInt64) async throws {
     let deadline = ContinuousClock.now + Self.timeout
     while !cluster.view.isAlone(authority) {
       guard ContinuousClock.now < deadline else {

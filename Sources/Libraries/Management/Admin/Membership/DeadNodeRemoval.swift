@@ -22,6 +22,7 @@ package struct DeadNodeRemoval: NodeComponent {
     var term = cluster.view.raft.term
     var watch = DeadNodeWatch()
     await Reconciler(access, on: [.raft, .trust]).run {
+      // Start counting anew whenever this node has lost the lead, has led in another term, or the setting was off.
       if period(in: term) == nil {
         term = cluster.view.raft.term
         watch = DeadNodeWatch()

@@ -27,6 +27,7 @@ struct Departure {
       return ["message": "\(words)\n\(rejoining)"]
     }
     let handover = voteHandover(name)
+    // The margin is nil if this node is no voter.
     let margin = await handover.confirmedMargin()
     if let obstacle = margin.flatMap(obstacle) {
       throw AdminFailure(
@@ -36,7 +37,7 @@ struct Departure {
     await cluster.setDeparting(true)
     do {
       try await log.commit(.setDesiredState(name, .leaving))
-      try await handover.complete(as: .leaving, hadVote: margin != nil) { others(in: $0).isEmpty }
+      try await handover.complete(as: .leaving, hadVote: margin != nil) { remainingNodes(in: $0).isEmpty }
       try await nodeControl.recordDeparture()
     } catch {
       var failure = AdminFailure(error)
@@ -51,7 +52,7 @@ struct Departure {
   }
 
   /// The other nodes that stay in the cluster. That includes a node that has just rejoined and is still marked as leaving.
-  private func others(in view: ClusterView) -> [NodeName] {
+  private func remainingNodes(in view: ClusterView) -> [NodeName] {
     view.control.trust.nodes.filter { other in
       let hasRejoined = view.control.desiredState(of: other) == .leaving && view.member(other)?.state == .alive
       return other != name && (hasRejoined || !view.isDeparting(other))
@@ -62,7 +63,7 @@ struct Departure {
   private func obstacle(by margin: VoterMargin) -> String? {
     if margin.count < 0 { return "the mesh has no quorum: \(margin.statesOfDown); bring those voters back first" }
     guard margin.spares.isEmpty else { return nil }
-    if margin.voters.count == 1, let other = others(in: cluster.view).first {
+    if margin.voters.count == 1, let other = remainingNodes(in: cluster.view).first {
       return "\(name) is the only voter, and no other node can take its vote; start or undrain a control node, "
         + "or remove the other nodes first, such as: mesh-node node forget \(other)"
     }
@@ -72,6 +73,7 @@ struct Departure {
     return "\(loss); bring \(missing) back, or if it is gone for good: mesh-node node forget \(missing)"
   }
 
+  /// Undoes a failed departure by restoring the desired state. Returns the failure, extended to say that the node stays.
   private func stay(as state: DesiredNodeState, after failure: AdminFailure) async -> AdminFailure {
     let isUndone = (try? await log.commit(.setDesiredState(name, state))) != nil
     await cluster.setDeparting(false)

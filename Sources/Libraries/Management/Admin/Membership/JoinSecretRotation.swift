@@ -61,7 +61,8 @@ struct JoinSecretRotation {
   /// Nil if this node has only the key of the Secrets, and not the join secret.
   private func presentSecret() async throws -> JoinSecret? {
     var view = cluster.view
-    // The leader gives a new cluster its identity as soon as it has the registry entries of all nodes.
+    // The leader gives a new cluster its identity as soon as it has the registry entries of all nodes. Wait for that only if
+    // nothing stands in its way: there is a quorum, all nodes have one secret, and all Raft members are alive.
     if view.control.identity == nil, view.quorum.isReachable, view.nodesWithAnotherSecret(than: cluster.secrets.check).isEmpty,
       view.control.configuration.members.allSatisfy(view.aliveNodes.contains)
     {
@@ -83,6 +84,7 @@ struct JoinSecretRotation {
     return cluster.joinSecrets.joinSecret
   }
 
+  /// Gives the new secret to all other live control nodes, sealed with the present one if this node has it.
   private func hand(_ next: JoinSecret, knowing present: JoinSecret?) async throws {
     let sealed = present.map { SecretSeal.pack(next, for: $0, cluster: cluster.local.cluster) }
     let view = cluster.view

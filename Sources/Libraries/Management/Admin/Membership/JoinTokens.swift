@@ -16,12 +16,15 @@ struct JoinTokens {
 
   private var log: ControlLog { ControlLog(cluster: cluster) }
 
+  /// As `createToken`, but a missing `allow` is refused as an empty grant, and does not make a token for a control node.
   func createWorkerToken(_ request: TokenRequest) async throws -> TokenReply {
     var request = request
     request.allow = request.allow ?? []
     return try await createToken(request)
   }
 
+  /// Creates a token for control nodes or, with `allow`, for worker nodes. Preparing for worker nodes may revoke earlier
+  /// tokens, which the reply lists.
   func createToken(_ request: TokenRequest) async throws -> TokenReply {
     let range = 1...UInt64(30 * 24 * 3600)
     guard range.contains(request.ttlSeconds), (1...ControlLimits.tokenUsesMax).contains(request.uses) else {
@@ -40,12 +43,13 @@ struct JoinTokens {
     // A node that joins with a token has no join secret, from which the first gossip key is derived.
     if view.control.gossipKeys.isEmpty { try await gossipKeys.rotate() }
     let now = clock.milliseconds()
-    let kept = JoinToken(
+    // A signed token is verified by its terms, so the log gets random bytes instead of its key.
+    let record = JoinToken(
       id: token.id, verifier: terms == nil ? token.key : secureRandom(count: JoinToken.verifierBytes), createdAt: now,
       expiresAt: now + request.ttlSeconds * 1000, uses: request.uses, author: cluster.local.name.string)
-    try await log.commit(terms.map { .changeRights(.createToken(kept, $0)) } ?? .createToken(kept))
+    try await log.commit(terms.map { .changeRights(.createToken(record, $0)) } ?? .createToken(record))
     return TokenReply(
-      id: "\(token.id)", token: token.text, expires: UTCTime.text(milliseconds: kept.expiresAt),
+      id: "\(token.id)", token: token.text, expires: UTCTime.text(milliseconds: record.expiresAt),
       revoked: revoked.isEmpty ? nil : revoked.map { "\($0)" })
   }
 

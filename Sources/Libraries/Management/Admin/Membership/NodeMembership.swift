@@ -20,6 +20,7 @@ struct NodeMembership {
 
   private var log: ControlLog { ControlLog(cluster: cluster) }
 
+  /// Parses the name of a node that gossip or the Raft log knows, or that `isFormerVoter` accepts.
   private func member(_ text: String, or isFormerVoter: (NodeName) -> Bool = { _ in false }) throws -> NodeName {
     let control = cluster.view.control
     guard let name = try? NodeName(text),
@@ -59,6 +60,7 @@ struct NodeMembership {
     ]
   }
 
+  /// A warning to append if exactly two active control nodes remain, of which only one can vote; otherwise empty.
   func warningOfOneVoter(without name: NodeName, until end: String = "a third control node has joined") -> String {
     let view = cluster.view
     if view.control.rights.isWorker(name) { return "" }
@@ -86,30 +88,31 @@ struct NodeMembership {
     view.aliveNodes.contains { $0 != name && view.isControlNode($0) && view.control.desiredState(of: $0) == .active }
   }
 
+  /// Removes a node that no longer runs, or that the cluster refuses, and rotates the gossip keys. With `force`, it also shuts
+  /// out a running node, and revokes all keys and tokens that the node knows.
   func forget(_ request: ForgetRequest) async throws -> [String: String] {
     // Accept a former voter that is already removed: quorum recovery forgets those itself, and scripts do so too.
     let name = try member(request.name) { !QuorumRecovery.formerAuthorities(of: $0, in: cluster.view.control).isEmpty }
     guard name != cluster.local.name else {
       throw AdminFailure.invalid("\(name) is this node; end it with: mesh-node node leave --node \(name)")
     }
-    if let state = cluster.view.member(name)?.state, state.isLive,
-      request.force == true || cluster.view.refusal(of: name) == nil
-    {
-      guard request.force == true else {
+    if let state = cluster.view.member(name)?.state, state.isLive {
+      if request.force == true { return try await shutOut(name) }
+      let isRefused = cluster.view.refusal(of: name) != nil
+      guard isRefused else {
         throw AdminFailure(
           code: .conflict,
           message: "\(name) is \(state); stop it first: mesh-node node leave --node \(name), or end its process; "
             + "to shut it out while it runs: mesh-node node forget --force \(name)")
       }
-      return try await shutOut(name)
     }
-    let late = try await remove(name)
+    let nodesNotRenewed = try await remove(name)
     let rights = cluster.view.control.rights
     var forgotten = "\(name) is forgotten; it may come back as a new node with a \(rights.isWorker(name) ? "worker " : "")token"
     if !rights.isWorker(name), !rights.isHardened { forgotten += ", or with the join secret if all cluster files list it" }
-    if !late.isEmpty {
+    if !nodesNotRenewed.isEmpty {
       forgotten +=
-        "\nwarning: \(late.map(\.string).joined(separator: ", ")) still had certificates that \(name) signed; "
+        "\nwarning: \(nodesNotRenewed.map(\.string).joined(separator: ", ")) still had certificates that \(name) signed; "
         + "new connections with them fail until they are renewed: mesh-node cert list"
     }
     forgotten += warningOfOneVoter(without: name)
@@ -132,9 +135,9 @@ struct NodeMembership {
   /// Takes a dead node out of the log. Returns the nodes that still have certificates that it signed.
   func remove(_ name: NodeName) async throws -> [NodeName] {
     try await markGone(name, awaiting: "\(name) to lose its vote") { !$0.raft.configuration.contains(name) }
-    let late = await renewal(within: AdminLimits.renewalBeforeForgetting)
+    let nodesNotRenewed = await renewal(within: AdminLimits.renewalBeforeForgetting)
     try await log.continuing(after: Self.halfRemoved(name)) { try await log.commit(.forgetNode(name)) }
-    return late
+    return nodesNotRenewed
   }
 
   private static func halfRemoved(_ name: NodeName) -> String {

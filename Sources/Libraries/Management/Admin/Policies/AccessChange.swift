@@ -35,6 +35,7 @@ struct AccessChange: Sendable {
     }
     guard (added.map(\.key) + removed).contains(where: { kinds.contains($0.kind) }) else { return nil }
     let timeout = change.isDryRun ? timeouts.dryRun : timeouts.change
+    // Race the previews against the timeout: whichever yields first is the result.
     let (results, sink) = AsyncStream.makeStream(of: AccessChange?.self)
     Task { [added, removed] in
       let before = await snapshots.accessPreview(with: [])
@@ -58,24 +59,24 @@ struct AccessChange: Sendable {
     let calls = outcome.calls
     let earlier = advisor.earlierCalls(among: calls)
     var answer = PolicyCheckAnswer(nodes: nodes)
-    var known: [[String]: (old: [AccessPolicies], new: [AccessPolicies], isSame: Bool)] = [:]
+    var policiesByTarget: [[String]: (old: [AccessPolicies], new: [AccessPolicies], isSame: Bool)] = [:]
     for call in calls where call.count > call.refused {
-      let place = [call.namespace, call.workload, call.service, "\(call.isGateway)"] + (call.gateways ?? [])
-      if known[place] == nil {
+      let target = [call.namespace, call.workload, call.service, "\(call.isGateway)"] + (call.gateways ?? [])
+      if policiesByTarget[target] == nil {
         let old = before.policies(for: call)
         let new = after.policies(for: call)
-        known[place] = (old, new, old == new)
+        policiesByTarget[target] = (old, new, old == new)
       }
-      guard let (old, policies, isSame) = known[place] else { continue }
+      guard let (old, new, isSame) = policiesByTarget[target] else { continue }
       // Another namespace's large policy must not slow down a change that leaves it alone.
-      let present = isSame ? .allowed : PolicyCheck.answer(to: call, by: old)
-      if case .refused = present { continue }
-      let decision = isSame ? .allowed : PolicyCheck.answer(to: call, by: policies)
+      let oldDecision = isSame ? .allowed : PolicyCheck.answer(to: call, by: old)
+      if case .refused = oldDecision { continue }
+      let decision = isSame ? .allowed : PolicyCheck.answer(to: call, by: new)
       if answer.setsAside(call, decision, as: earlier) { continue }
-      if !policies.isEmpty { answer.calls &+= call.count - call.refused }
+      if !new.isEmpty { answer.calls &+= call.count - call.refused }
       switch decision {
       case .refused(let reason): answer.refused.append(PolicyCheckAnswer.Line(call, reason))
-      case .open(let reason) where present == .allowed: answer.open.append(PolicyCheckAnswer.Line(call, reason))
+      case .open(let reason) where oldDecision == .allowed: answer.open.append(PolicyCheckAnswer.Line(call, reason))
       case .open, .allowed: break
       }
     }

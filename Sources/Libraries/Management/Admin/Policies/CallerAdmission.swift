@@ -47,6 +47,7 @@ struct CallerAdmission {
     if !request.remove {
       policy.admit(principals, at: ports)
     } else if !policy.remove(principals, at: ports) {
+      // No rule named the callers, so nothing was removed. Say which other rules admit them.
       let access = await snapshots.accessPreview(with: [])
       let others = identities.sorted().compactMap { Self.admission(of: $0, request, target, by: access) }
       throw AdminFailure(
@@ -100,25 +101,27 @@ struct CallerAdmission {
 
   // MARK: Notes
 
+  /// Notes on effects that may surprise: a first ALLOW policy shuts out all other callers, a removed caller is still admitted,
+  /// or an added one is still refused.
   private static func notes(on access: AccessChange, _ request: AllowRequest, _ target: AllowTarget, _ identities: Set<String>)
     -> [String]
   {
     let name = target.name
-    func isOpen(_ workload: WorkloadFacts?) -> Bool {
+    func hadNoAllowPolicy(_ workload: WorkloadFacts?) -> Bool {
       access.before.policies(for: target.call(from: "", port: 0, to: workload)).allSatisfy { $0.requests.allow == nil }
     }
     var notes: [String] = []
-    let open: [String] =
+    let formerlyOpen: [String] =
       if target.label == nil {
-        Set(target.workloads.filter(isOpen).map(\.canonicalService)).sorted()
-      } else if isOpen(target.workloads.first) {
+        Set(target.workloads.filter(hadNoAllowPolicy).map(\.canonicalService)).sorted()
+      } else if hadNoAllowPolicy(target.workloads.first) {
         [name]
       } else {
         []
       }
-    if !open.isEmpty {
+    if !formerlyOpen.isEmpty {
       notes.append(
-        "this is the first ALLOW policy of \(MeshHealth.list(open)): it shuts out every caller that it does not name, also gateways and clients "
+        "this is the first ALLOW policy of \(MeshHealth.list(formerlyOpen)): it shuts out every caller that it does not name, also gateways and clients "
           + "outside the mesh" + (request.ports.isEmpty ? "" : ", and closes the other ports"))
     }
     let ports = request.ports.isEmpty ? target.ports.sorted() : request.ports

@@ -18,7 +18,10 @@ struct PolicyAdvisor {
   let settings: NodeSettings
   let snapshots: SnapshotPublisher
 
-  /// - Parameter query: `namespace` selects the workloads, `detail` is a `CallDetail`, and `dryRun=true` marks the policies as dry runs.
+  /// Writes policies that admit just the recorded calls, except those made before their caller joined the mesh.
+  ///
+  /// - Parameter query: `namespace` selects the workloads, `detail` is a `CallDetail`, and `dryRun=true` marks the policies as
+  ///   dry runs.
   func suggestion(_ query: QueryParameters) async throws -> SuggestionAnswer {
     let snapshot = try await snapshots.servedSnapshot(on: settings.name)
     guard let detail = CallDetail(rawValue: query["detail"] ?? CallDetail.path.rawValue) else {
@@ -38,30 +41,34 @@ struct PolicyAdvisor {
     }
     let labels = Dictionary(snapshot.workloads.ofThisSite.map { ("\($0.namespace)/\($0.name)", $0.labels) }) { first, _ in first
     }
-    let members = Self.members(in: snapshot)
+    let exclusiveIdentities = Self.exclusiveIdentities(in: snapshot)
     let entries = cluster.view.registry.workloads(live: []).map(\.entry).filter { entry in
       entry.labels.contains { $0.key == OtherPorts.label }
     }
     let declared = Dictionary(entries.map { ("\($0.namespace)/\($0.name)", $0.ports.map(\.port)) }, uniquingKeysWith: +)
+    // The first closure gives the selector for a called workload. The second says whether the caller is of the same
+    // application.
     let suggestion = PolicySuggestion(calls.map(detail.reduced), declaredPorts: declared) { call in
-      guard let known = labels["\(call.namespace)/\(call.workload)"] else { return call.app.isEmpty ? nil : ["app": call.app] }
-      return Self.selectingLabels.first { known[$0] != nil }.map { [$0: known[$0] ?? ""] }
+      guard let workloadLabels = labels["\(call.namespace)/\(call.workload)"] else {
+        return call.app.isEmpty ? nil : ["app": call.app]
+      }
+      return Self.selectingLabels.first { workloadLabels[$0] != nil }.map { [$0: workloadLabels[$0] ?? ""] }
     } isAmongMembers: { call in
-      members["\(call.namespace)/\(call.workload)"] == call.caller
+      exclusiveIdentities["\(call.namespace)/\(call.workload)"] == call.caller
     }
     let admitted = Set(suggestion.policies.flatMap(\.rules).flatMap(\.principals).map { "spiffe://\($0)" })
     let shared = await snapshots.sharedAccounts().filter { admitted.contains($0.principal) }
-    let plain = calls.filter { $0.caller.isEmpty && !$0.isGateway && $0.count > $0.refused }.map {
+    let callsWithoutIdentity = calls.filter { $0.caller.isEmpty && !$0.isGateway && $0.count > $0.refused }.map {
       PolicyCheckAnswer.Line($0, "")
     }
-    let remarks = Self.remarks(suggestion, nodes, shared) + Self.remarks(leftOut: earlier, admitted: plain)
+    let remarks = Self.remarks(suggestion, nodes, shared) + Self.remarks(leftOut: earlier, admitted: callsWithoutIdentity)
     return SuggestionAnswer(
       text: suggestion.yaml(remarks, isDryRun: query["dryRun"] == "true"),
       policies: suggestion.policies, nodes: nodes, sharedAccounts: shared, earlier: earlier)
   }
 
   /// By `namespace/name`, the identities of workloads that no other application has.
-  private static func members(in snapshot: MeshSnapshot) -> [String: String] {
+  private static func exclusiveIdentities(in snapshot: MeshSnapshot) -> [String: String] {
     let groups = Dictionary(grouping: snapshot.workloads.ofThisSite, by: \.principal).values
     let own = groups.filter { group in group.allSatisfy { $0.app == group[0].app } }.joined()
     return Dictionary(own.map { ("\($0.namespace)/\($0.name)", $0.principal) }) { first, _ in first }
@@ -170,7 +177,8 @@ struct PolicyAdvisor {
 }
 
 extension PolicyCheckAnswer {
-  /// Whether to exclude a call because it predates its caller's joining the mesh, and so predicts nothing.
+  /// If a call that is not allowed predates its caller's joining the mesh, it predicts nothing: adds it to `earlier`, and
+  /// returns true.
   mutating func setsAside(_ call: RecordedCall, _ decision: PolicyCheck.Answer, as earlierCalls: EarlierCalls) -> Bool {
     guard decision != .allowed, let reason = earlierCalls.reason(for: call) else { return false }
     earlier = (earlier ?? []) + [Line(call, reason)]

@@ -31,6 +31,9 @@ struct ReplacedProcessFeed {
     }
   }
 
+  /// Takes a replaced process's report, and replies as soon as there is a change for it, or after `holdTime`. Its last report
+  /// gets an empty reply at once.
+  ///
   /// The update has the key of the Secrets, so only a process of the node's own user gets it.
   func answer(_ report: ReplacedReport, from peer: PeerCredentials?) async throws -> ReplacedUpdate {
     guard let peer, peer.user == geteuid(), peer.process > 0, peer.process != getpid() else {
@@ -55,8 +58,7 @@ struct ReplacedProcessFeed {
       }
       let hasNewMark = update.mark != nil && update.mark != report.mark
       let mustBeginDraining = update.drainSeconds != nil && report.status.drainSeconds == nil
-      let isNews = hasNewMark || mustBeginDraining
-      if isNews || ContinuousClock.now >= deadline {
+      if hasNewMark || mustBeginDraining || ContinuousClock.now >= deadline {
         // A process that has just started does not know all members yet.
         guard isSettled, report.followsGossip == true else { return update }
         update.gossip = GossipNews(in: cluster.view, ofProcess: cluster.local.incarnation, since: report.gossipMark)

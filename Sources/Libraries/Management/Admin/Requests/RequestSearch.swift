@@ -44,7 +44,9 @@ struct RequestSearch {
       question.refusals = true
       return try await proxy.traffic(question).refusals ?? []
     }
-    let wanted = outcome.answers.values.joined().filter { [nil, $0.call.service.id, $0.call.service.name].contains(service) }
+    let wanted = outcome.answers.values.joined().filter {
+      service == nil || service == $0.call.service.id || service == $0.call.service.name
+    }
     return RecentRefusal.merged(wanted).map { RefusalInfo($0, at: clock.milliseconds()) }
   }
 

@@ -26,8 +26,10 @@ struct ClusterStatus {
     let now = EventLoop.monotonicNow()
     let workloads = Dictionary(grouping: view.registry.workloads(live: []), by: \.owner)
     // A node that left for good is no longer a member; one that only stopped has the state `left`.
-    let staying = view.shownMembers(at: now).filter { $0.state != .left || view.control.desiredState(of: $0.name) != .leaving }
-    let seen = staying.map { member in
+    let currentMembers = view.shownMembers(at: now).filter {
+      $0.state != .left || view.control.desiredState(of: $0.name) != .leaving
+    }
+    let seen = currentMembers.map { member in
       let desired = view.control.desiredState(of: member.name)
       let posture: String? = desired == .active ? nil : "\(desired)"
       return MemberInfo(
@@ -96,7 +98,7 @@ struct ClusterStatus {
     let view = view
     let serving = await node.snapshots.serving
     let statistics = await node.proxy.statistics()
-    let own = await node.control.problems
+    let nodeProblems = await node.control.problems
     let now = EventLoop.monotonicNow()
     let members: [Member] = view.shownMembers(at: now)
     let counts = MemberState.allCases.map { state in members.filter { $0.state == state }.count }
@@ -104,8 +106,9 @@ struct ClusterStatus {
     let starting = await node.healthFailures.notes().map { Problem(.loading, $0) }
     let openGuards = await node.snapshots.openGuards(beside: view.control.auxiliary, gaps).map(\.text)
     let findings = Self.notes(of: serving, gaps)
-    // Gateway faults are also among the node's problems; the notes keep the wording of their findings.
-    let faults = Set((serving?.gatewayFaults ?? []).map(Self.note))
+    // A gateway's fault is both a finding and one of the node's problems. To show it once in each list, `notes` has only the
+    // finding, and `problems` only the problem.
+    let gatewayFaultNotes = Set((serving?.gatewayFaults ?? []).map(Self.note))
     let ofGateways = Set(serving?.gatewayProblems ?? [])
     let consensusState = node.cluster.isWorker ? "observer" : view.raft.state.rawValue
     let awaitedFounders: [String]? = view.awaitedFounders.isEmpty ? nil : view.awaitedFounders.map(\.string)
@@ -113,10 +116,10 @@ struct ClusterStatus {
       cluster: node.settings.cluster.string, node: node.name.string, version: node.settings.version.version,
       address: node.cluster.local.address.host,
       secondAddress: node.settings.secondAddress, uptimeSeconds: node.settings.startedAt.duration(to: .now).inSeconds,
-      ready: !own.contains { $0.severity == .notReady },
-      notes: own.filter { !ofGateways.contains($0) }.map(\.text) + findings + starting.map(\.text),
-      problems: own + openGuards.map { Problem(.openGuard, $0, scope: .local) }
-        + findings.filter { !faults.contains($0) }.map { Problem(.configuration, $0) } + starting,
+      ready: !nodeProblems.contains { $0.severity == .notReady },
+      notes: nodeProblems.filter { !ofGateways.contains($0) }.map(\.text) + findings + starting.map(\.text),
+      problems: nodeProblems + openGuards.map { Problem(.openGuard, $0, scope: .local) }
+        + findings.filter { !gatewayFaultNotes.contains($0) }.map { Problem(.configuration, $0) } + starting,
       consensus: ConsensusInfo(
         state: consensusState, term: view.raft.term.number,
         leader: view.raft.leader?.string,
@@ -168,6 +171,7 @@ struct ClusterStatus {
       state: held.state(at: now).rawValue, note: held.note(at: now), hosts: held.kind == .gateway ? certificate.hostNames : nil)
   }
 
+  /// For each kind, the certificate that expires first.
   private func firstToEnd() async -> [CertificateInfo] {
     let now = node.clock.seconds
     // A not-yet-valid certificate expires late, so ranking by expiry alone would hide it behind a valid one.
@@ -178,6 +182,7 @@ struct ClusterStatus {
     .map(info).sorted { $0.kind < $1.kind }
   }
 
+  /// The open links, and as `down` those that this node dials and wants to keep, but does not have.
   private func links() async -> [LinkInfo] {
     let open = Dictionary(await node.links.statistics().map { ($0.node, $0) }) { first, _ in first }
     let kept = view.keptLinks

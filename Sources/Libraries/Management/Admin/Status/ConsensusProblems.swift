@@ -35,8 +35,9 @@ package struct ConsensusProblems {
     let verdict = refusal.kind == .refusing ? "refuses \(view.raft.leader ?? view.raft.local)" : "is refused"
     let text =
       "\(view.hasBegun ? "" : "The cluster has not begun: ")\(node) runs at \(refusal.host) and \(verdict): \(refusal.reason)"
-    let isMeant = view.isDeparting(node) && QuorumRecovery.formerAuthorities(of: node, in: view.control).isEmpty
-    return Found(Problem(.nodeRefused, text, severity: isMeant ? .info : .error, scope: .local), at: [node.string])
+    // Refusing a node that departs is no fault, unless it is a voter that a quorum recovery has left out.
+    let isIntended = view.isDeparting(node) && QuorumRecovery.formerAuthorities(of: node, in: view.control).isEmpty
+    return Found(Problem(.nodeRefused, text, severity: isIntended ? .info : .error, scope: .local), at: [node.string])
   }
 
   private var outage: Found? {
@@ -52,9 +53,11 @@ package struct ConsensusProblems {
 
   private func problem(_ member: MemberHealth) -> Found? {
     guard let trouble = member.trouble, view.refusal(of: member.name) == nil, view.isTrusted(member.name) else { return nil }
-    let published = trouble == .cutOff ? view.registry.progress(of: member.name, reported: nil)?.revisionServed ?? 0 : 0
+    // The leader's report of a node that is cut off may be stale, so also take the revision that the node has gossiped.
+    let revisionInRegistry =
+      trouble == .cutOff ? view.registry.progress(of: member.name, reported: nil)?.revisionServed ?? 0 : 0
     let revisions = member.report.map {
-      "revision \(max($0.revisionServed, published)), the cluster has \(view.health.pollResult.revision)"
+      "revision \(max($0.revisionServed, revisionInRegistry)), the cluster has \(view.health.pollResult.revision)"
     }
     let (text, remedy): (String, String) =
       switch trouble {
@@ -79,9 +82,9 @@ package struct ConsensusProblems {
   private var singleVoter: Found? {
     let voters = view.raft.configuration.voters
     guard voters.count == 1, votersWanted != 1, view.quorum.isReachable, view.isControlNode(view.raft.local) else { return nil }
-    let staying = view.control.trust.nodes.filter { !view.isDeparting($0) }
-    guard staying.count > 1 else { return nil }
-    let controlNodes = staying.filter(view.isControlNode)
+    let remainingNodes = view.control.trust.nodes.filter { !view.isDeparting($0) }
+    guard remainingNodes.count > 1 else { return nil }
+    let controlNodes = remainingNodes.filter(view.isControlNode)
     let drained = controlNodes.filter { view.control.desiredState(of: $0) == .draining }.min()
     let remedy =
       controlNodes.count < 3

@@ -41,7 +41,8 @@ struct GrantCheck {
   /// Limits the port to the outbound range, or the node would open any port that a re-registering workload names.
   func keeps(outboundPort port: UInt16) -> Bool { outboundPorts.contains(Int(port)) }
 
-  /// nil when the user may register the workload.
+  /// Nil if one of the user's grants covers the workload, and it asks for nothing that only administrators may. Otherwise the
+  /// denial names what the closest grant lacks.
   func denial(of workload: WorkloadRegistration, _ capture: CaptureMode?, _ sockets: ListeningSockets) -> DeniedAction? {
     let needed = grant(for: workload, capture, sockets)
     let nearest = grants.filter { $0.namespace == needed.namespace }.map { $0.missing(of: needed) }.min { $0.count < $1.count }
@@ -61,8 +62,8 @@ struct GrantCheck {
   func grant(for workload: WorkloadRegistration, _ capture: CaptureMode?, _ sockets: ListeningSockets) -> WorkloadGrant {
     var needed = WorkloadGrant(for: workload, of: name, isCaptured: capture != nil)
     // The node sends requests to these ports, so they must not belong to another user's program or to the node.
-    let own = workload.ports.map(\.port) + [workload.metrics?.port, workload.healthCheck.port].compactMap(\.self)
-    var called = capture == .ownNetwork ? [] : own.map { (workload.address, $0) }
+    let applicationPorts = workload.ports.map(\.port) + [workload.metrics?.port, workload.healthCheck.port].compactMap(\.self)
+    var called = capture == .ownNetwork ? [] : applicationPorts.map { (workload.address, $0) }
     if case .envoySidecar(let port, _)? = workload.xdsRole { called.append((nodeAddresses[0], port)) }
     var ports = Set(workload.forwards.map(\.port).filter(isReserved))
     for (host, port) in called {

@@ -17,15 +17,17 @@ struct UserFindings {
   let snapshots: SnapshotPublisher
   let localWorkloads: LocalWorkloads
 
+  /// For each workload, gathers the users that call through its ports or run its processes, and reports those that hardening
+  /// would shut out.
   func all() async -> [HardeningFinding] {
     let workloads = await localWorkloads.registrations
     let serving = await snapshots.serving
-    let ingress = (serving?.snapshot.localWorkloads ?? []).flatMap(\.listeners).filter { $0.table == nil }
+    let sidecarIngress = (serving?.snapshot.localWorkloads ?? []).flatMap(\.listeners).filter { $0.table == nil }
     let listeners = (serving?.listeners ?? []).map(\.listener).filter { listener in
       guard case .sidecar(_, let bind, let port) = listener.kind else { return true }
-      return !ingress.contains { $0.bind == bind && $0.port == port }
+      return !sidecarIngress.contains { $0.bind == bind && $0.port == port }
     }
-    let ports = Dictionary(grouping: listeners) { $0.kind.lendingWorkload }
+    let listenersByWorkload = Dictionary(grouping: listeners) { $0.kind.lendingWorkload }
     let sockets = ListeningSockets.ofThisHostWithUDP
     let clients = ListeningSockets.clients(of: Set(listeners.map(\.address)))
     let descendants = ProcessTree.users(below: Set(workloads.compactMap(\.process)))
@@ -35,8 +37,8 @@ struct UserFindings {
     ]
     for workload in workloads {
       // A workload captured in the host's network has its ports protected by nftables rules.
-      let own = workload.hostCapture == nil ? ports["\(workload.key)@\(settings.name)"] ?? [] : []
-      var seen = Set(own.flatMap { clients[$0.address] ?? [] })
+      let outboundListeners = workload.hostCapture == nil ? listenersByWorkload["\(workload.key)@\(settings.name)"] ?? [] : []
+      var seen = Set(outboundListeners.flatMap { clients[$0.address] ?? [] })
       // Captured processes act as the workload under any user. Otherwise check child processes, which may drop privileges.
       if workload.hostCapture == nil, workload.capture == nil {
         seen.formUnion(workload.process.flatMap { descendants[$0] } ?? [])
@@ -77,6 +79,7 @@ struct UserFindings {
     return findings
   }
 
+  /// Reports a workload that was registered by a member of `adminGroup`, with the grant that would be enough for it.
   private func administration(by workload: WorkloadRegistration, _ sockets: ListeningSockets) -> [HardeningFinding] {
     let user = workload.access.registrar
     guard !workload.access.isGranted, !LocalUsers.ownsNode(user) else { return [] }

@@ -17,6 +17,7 @@ package actor CaptureWatch: NodeComponent {
   private let rules: HostCapture
   private let workloads: LocalWorkloads
   private let snapshots: SnapshotPublisher
+  /// The addresses at which the last test found the redirect to the node blocked.
   private var blocked: [IPAddress] = []
   private var openSockets: [Problem] = []
 
@@ -87,9 +88,10 @@ package actor CaptureWatch: NodeComponent {
     }
   }
 
+  /// Reports the ports on which a socket unit of a captured service listens past the capture, except excluded ones.
   private static func openSockets(besides captures: [HostCaptureSettings]) -> [Problem] {
-    let known = Set(captures.flatMap { $0.inboundPorts + $0.exclusions.inboundPorts })
-    let open = (ListenerTable.ofThisHost.entries() ?? []).filter { !$0.address.isLoopback && !known.contains($0.port) }
+    let coveredPorts = Set(captures.flatMap { $0.inboundPorts + $0.exclusions.inboundPorts })
+    let open = (ListenerTable.ofThisHost.entries() ?? []).filter { !$0.address.isLoopback && !coveredPorts.contains($0.port) }
     let groups = Set(captures.compactMap(\.selector.controlGroup))
     return AttachedUnit.all.filter { !groups.isDisjoint(with: $0.optionsFile.controlGroups) }.compactMap { unit in
       let strays = Set(unit.straySockets.map(\.id))
@@ -104,6 +106,7 @@ package actor CaptureWatch: NodeComponent {
 
   private static func list(_ names: [String]) -> String { names.sorted().listed(atMost: namesMax) }
 
+  /// Reports the networks in which a firewall keeps the node from connecting to applications from their callers' addresses.
   private static func hiddenClients(of captured: [WorkloadRegistration]) -> [Problem] {
     let ways =
       [("this host", TransparentDialer.ofThisHost)]
@@ -119,6 +122,8 @@ package actor CaptureWatch: NodeComponent {
     }
   }
 
+  /// Reports the ports on which a captured workload listens without having declared them, unless its other ports are handled
+  /// too.
   private static func openPorts(of captured: [WorkloadRegistration]) -> [Problem] {
     let unguarded = captured.filter { $0.otherPortKind == nil }
     let ofHost = unguarded.contains { $0.hostCapture != nil } ? ListenerTable.ofThisHost.entries() ?? [] : []

@@ -47,6 +47,7 @@ struct HealthFailures {
     }
   }
 
+  /// The failed checks of local workloads, in words. `deservesNote` says whether `status` lists the workload as starting.
   private func explained() async -> [(key: WorkloadKey, deservesNote: Bool, text: String)] {
     let failed = await localWorkloads.failedChecks
     guard !failed.isEmpty else { return [] }

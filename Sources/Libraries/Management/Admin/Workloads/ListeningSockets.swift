@@ -66,6 +66,7 @@ package struct ListeningSockets {
       guard count > 0 else { break }
       text += part[..<count]
       guard listenersOnly else { continue }
+      // A read may end within a line, so look at the last line that is long enough to be parsed.
       let last = text.split(separator: 0x0A).dropFirst().last { $0.count > 100 }
       if let last, KernelSocket(last)?.state != .listening { break }
     }

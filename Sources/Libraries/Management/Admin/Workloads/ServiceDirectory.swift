@@ -65,6 +65,7 @@ struct ServiceDirectory {
     var seen: Set<String> = []
     var list: [EndpointInfo] = []
     let declared = snapshot.services[service].ports.map(\.number) + snapshot.services[service].udpPorts.map(\.number)
+    // A service that declares no port has its endpoints in the cluster that stands for all other ports.
     for cluster in clusters where cluster.subset == nil {
       guard declared.isEmpty ? cluster.port == OtherPorts.number : declared.contains(cluster.port) else { continue }
       for endpoint in cluster.endpoints {

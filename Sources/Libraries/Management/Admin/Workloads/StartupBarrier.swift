@@ -22,6 +22,8 @@ struct StartupBarrier {
   let catchingUp: StartupCatchUp
   let nodeControl: any NodeControl
 
+  /// Returns when the snapshot has the workload, or after a timeout. Soon after the node's start, it first waits for the peers'
+  /// registry entries and for the current configuration.
   func wait(for workload: WorkloadKey) async {
     // The workload's outbound port stays closed until the node has finished resuming after a reload.
     await wait { await !nodeControl.isResuming }

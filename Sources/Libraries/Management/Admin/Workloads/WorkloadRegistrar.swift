@@ -28,7 +28,8 @@ struct WorkloadRegistrar {
       throw AdminFailure.invalid("the registration cannot be read: \(error)")
     }
     let check = grantee.map { GrantCheck(of: $0, on: node.settings) }
-    if let group = body.group, check?.hasGrant(in: body.namespace) != false { try fill(&body, from: group) }
+    let mayReadGroups = check?.hasGrant(in: body.namespace) ?? true
+    if let group = body.group, mayReadGroups { try fill(&body, from: group) }
     var asked =
       try check.map { try granted(body, by: $0) }
       ?? WorkloadRegistration(body, nodeAddress: node.settings.address, from: exchange.peer)
@@ -86,6 +87,7 @@ struct WorkloadRegistrar {
     if let port = asked.outboundPort, !check.keeps(outboundPort: port) { asked.outboundPort = nil }
     let capture: GrantCheck.CaptureMode? =
       if body.network != nil { .ownNetwork } else if body.hostCapture != nil { .host } else { nil }
+    // The first check has an empty list of sockets, so it covers everything but the owners of ports.
     if let denial = check.denial(of: asked, capture, ListeningSockets()) { throw node.cluster.refuse(denial) }
     guard node.state.registrations.admits(check.peer.user, at: EventLoop.monotonicNow()) else {
       throw AdminFailure(

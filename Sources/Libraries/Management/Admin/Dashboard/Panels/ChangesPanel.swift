@@ -46,6 +46,7 @@ struct ChangesPanel {
     var after: Double = 0
   }
 
+  /// Previews or applies new weights for a routing rule. Without weights, it only shows the object that has the rule.
   func shift(_ request: WeightsRequest) async throws -> ChangeAnswer {
     let control = cluster.view.control
     guard let wanted = request.weights else {
@@ -69,6 +70,7 @@ struct ChangesPanel {
     try await submit(.rollBack(to: request.to), on: request.revision)
   }
 
+  /// Applies the operation if `revision` is still current. Without a revision, it is a dry run that returns the diffs.
   private func submit(_ operation: ConfigChange.Operation, on revision: UInt64?) async throws -> ChangeAnswer {
     let isDryRun = revision == nil
     let report = try await changes.change(
@@ -90,10 +92,13 @@ struct ChangesPanel {
   // MARK: Weights
 
   /// The object that contains a routing rule, and the rule's position in it; nil if the rule no longer exists.
+  ///
+  /// - Parameter origin: the object and the rule, as `VirtualService default/reviews http[1]`.
   private func written(_ origin: String, in control: ControlState) throws -> (object: MeshObject, rule: Int)? {
-    guard let end = origin.lastIndex(of: " "), origin.last == "]", let bracket = origin.lastIndex(of: "["), bracket > end,
+    guard let lastSpace = origin.lastIndex(of: " "), origin.last == "]", let bracket = origin.lastIndex(of: "["),
+      bracket > lastSpace,
       let rule = Int(origin[origin.index(after: bracket)...].dropLast()),
-      let record = control.objects.first(where: { ShownDifference.id(of: $0.key) == origin[..<end] })
+      let record = control.objects.first(where: { ShownDifference.id(of: $0.key) == origin[..<lastSpace] })
     else { return nil }
     return (try MeshObject.decode(canonical: record.value.bytes, opening: cluster.secrets.open), rule)
   }

@@ -51,6 +51,7 @@ struct RecentPanel {
   let clock: WallClock
 
   func recent() async -> MeshRecent {
+    // The empty id asks for the whole mesh.
     async let histories = meshTraffic.history(of: "")
     let events = await overviewCache.overview().traffic.events
     let history: CallHistory = await histories

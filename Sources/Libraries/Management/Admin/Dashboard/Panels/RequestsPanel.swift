@@ -16,7 +16,7 @@ struct RequestsPanel {
   ///
   /// - Parameter service: the `namespace/name` of a service, or of a gateway's workload.
   func failures(of service: String) async -> [DashboardFailure] {
-    // A client's own error is not a failure of the service.
+    // A 4xx from the application is the client's own error, not a failure of the service. A status of 0 means no response.
     async let failed = latest(PastRequestQuestion(service: service, isFailed: true, limit: 4 * Self.failuresShown)) {
       $0.status >= 500 || $0.status == 0 || !$0.isAnsweredBehind
     }
@@ -25,11 +25,11 @@ struct RequestsPanel {
   }
 
   private func latest(
-    _ question: PastRequestQuestion, _ isMeant: @Sendable (PastRequest) -> Bool
+    _ question: PastRequestQuestion, _ isWanted: @Sendable (PastRequest) -> Bool
   ) async -> [DashboardFailure] {
-    var known: Set<String> = []
+    var seenIDs: Set<String> = []
     let requests = await requestSearch.latest(question).0.map(\.request).filter { request in
-      isMeant(request) && !request.id.isEmpty && known.insert(request.id).inserted
+      isWanted(request) && !request.id.isEmpty && seenIDs.insert(request.id).inserted
     }
     return requests.prefix(Self.failuresShown).map(DashboardFailure.init)
   }

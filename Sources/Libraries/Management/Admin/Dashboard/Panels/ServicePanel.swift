@@ -9,6 +9,7 @@ import Proxy
 import ReleaseControl
 import SnapshotModel
 
+/// The data of the dashboard's page for one service.
 struct ServiceView: Encodable {
   struct Version: Encodable {
     var name: String
@@ -100,7 +101,7 @@ struct ServicePanel {
     async let receivedRequests = meshTraffic.received(by: Self.workloads(at: places))
     let service = overview.graph.services[index]
     let snapshot = proxy.snapshot
-    let known = snapshot?.service(withID: id).flatMap { snapshot?.services[$0] }
+    let compiled = snapshot?.service(withID: id).flatMap { snapshot?.services[$0] }
     let history: CallHistory = await histories
     // The first series has the calls to the service, the second its own calls. A gateway has no callers inside the mesh.
     let numbers = service.callers.isEmpty ? history.series[1] : history.series[0]
@@ -110,10 +111,10 @@ struct ServicePanel {
     let byReplica = breakdown.sums { $0.called == service.party ? [$0.replica, $0.toNode] : nil }
     let problems = ServiceProblems(of: id, in: overview.health)
     return ServiceView(
-      id: id, name: service.party.name, kind: "\(service.party.kind)", host: known?.host ?? service.party.name,
-      port: known?.ports.first?.number
+      id: id, name: service.party.name, kind: "\(service.party.kind)", host: compiled?.host ?? service.party.name,
+      port: compiled?.ports.first?.number
         ?? (service.party.kind == .gateway ? snapshot?.gateways.first { !$0.role.isUDP }?.port : nil),
-      level: overview.health.services[index].rawValue, isTCP: Self.isTCP(known, numbers),
+      level: overview.health.services[index].rawValue, isTCP: Self.isTCP(compiled, numbers),
       series: RecentSeries(ofService: numbers, wholeSince: history.wholeSince, at: clock.milliseconds()),
       changes: changes(touching: service.party, overview.traffic.events),
       versions: zip(service.versions, shares).map { version, share in
@@ -122,8 +123,8 @@ struct ServicePanel {
           all: overview.endpoints.count(of: id, version: version.name))
       }, release: await release, rules: await rules, routes: Self.routes(to: service.party, breakdown),
       endpoints: places.map { endpoint($0, of: id, received[$0.workload], byReplica, problems, overview) },
-      policies: known.flatMap { service in snapshot.map { Self.policies(of: service, $0) } } ?? [],
-      ignored: await ignored(known?.host), failures: await latest)
+      policies: compiled.flatMap { service in snapshot.map { Self.policies(of: service, $0) } } ?? [],
+      ignored: await ignored(compiled?.host), failures: await latest)
   }
 
   /// Decides from the service's calls or, if there are none, from its ports.
@@ -133,6 +134,7 @@ struct ServicePanel {
     return ports.allSatisfy { !$0.protocol.isHTTP && $0.protocol != .auto }
   }
 
+  /// The `namespace/name` of the workloads at these places, by node.
   private static func workloads(at places: [ServiceEndpoints.Place]) -> [NodeName: [String]] {
     places.reduce(into: [:]) { found, place in
       if let node = place.node { found[node, default: []].append(String(place.workload.prefix { $0 != "@" })) }
@@ -149,6 +151,9 @@ struct ServicePanel {
     return Array(all.sorted { rank($0) < rank($1) }.prefix(DashboardLimits.callRowsMax))
   }
 
+  /// One row of the table of endpoints: its health, and its traffic as its own node and its callers count it.
+  ///
+  /// - Parameter byReplica: the callers' counts, keyed by the replica's name (or else its address) and its node.
   private func endpoint(
     _ place: ServiceEndpoints.Place, of id: String, _ received: ReceivedRequests?, _ byReplica: [[String]: CallTotals],
     _ problems: ServiceProblems, _ overview: MeshOverview
@@ -179,6 +184,7 @@ struct ServicePanel {
     return events.reversed().filter { event in event.revision.map { numbers.contains($0) } ?? false }
   }
 
+  /// The traffic policies of the service's first cluster without a subset, whose name has the form `outbound|PORT||HOST`.
   private static func policies(of service: Service, _ snapshot: MeshSnapshot) -> [ServiceView.Policy] {
     let index = snapshot.clusters.indices.first { index in
       snapshot.clusters.name(index).hasSuffix("||\(service.host)")
