@@ -33,6 +33,8 @@ struct LinkAdmission {
           : "move its data directory and cluster.json away, and join it with a new token: mesh-node token create"))
   }
 
+  /// Whether the node offers the CA of a voter that a quorum recovery left out, and has not been admitted again with that CA. A
+  /// node with a token never counts as one.
   private func isFormerVoter(_ node: NodeName, trust: LinkTrust, own: [[UInt8]]) -> Bool {
     if case .token = trust { return false }
     guard Self.isAnyKnown(own, QuorumRecovery.formerAuthorities(of: node, in: control)) else { return false }
@@ -43,9 +45,9 @@ struct LinkAdmission {
   ///
   /// - Parameter ownsFirst: the node has proved that it has the key of the first authority.
   func refusal(of node: NodeName, trust: LinkTrust, authorities: [[UInt8]], ownsFirst: Bool = false) -> String? {
-    let known = control.trust.anchors(of: node)
+    let loggedAuthorities = control.trust.anchors(of: node)
     if control.desiredState(of: node) == .gone {
-      guard known.isEmpty else {
+      guard loggedAuthorities.isEmpty else {
         return
           "\(node) is being forgotten by the cluster; when that is done, start it again with a new token: mesh-node token create"
       }
@@ -70,17 +72,19 @@ struct LinkAdmission {
     case .bundle where control.needsToken(node), .joinSecret where control.needsToken(node):
       return "\(node) was forgotten by the cluster, and comes back with a new token only: mesh-node token create"
     case .bundle:
-      guard !known.isEmpty else { return listed.contains(node) ? Self.noMember(node) : Self.unlisted(node) }
+      guard !loggedAuthorities.isEmpty else { return listed.contains(node) ? Self.noMember(node) : Self.unlisted(node) }
     case .joinSecret:
-      guard listed.contains(node) || !known.isEmpty || control.nodes[node] != nil else { return Self.unlisted(node) }
+      guard listed.contains(node) || !loggedAuthorities.isEmpty || control.nodes[node] != nil else {
+        return Self.unlisted(node)
+      }
     // The token was already validated along with its key.
     case .token: break
     }
     // A forgotten node's certificate stays valid after another node takes its name. Anybody can offer another node's CA, so if
     // nodes have different rights, a CA counts only with proof of its key.
     let proven = authorities.prefix(ownsFirst ? 1 : 0)
-    let own = control.rights.demandsSignatures ? Array(proven) : authorities
-    guard !known.isEmpty, !Self.isAnyKnown(own, known.map(\.certificate)) else { return nil }
+    let credited = control.rights.demandsSignatures ? Array(proven) : authorities
+    guard !loggedAuthorities.isEmpty, !Self.isAnyKnown(credited, loggedAuthorities.map(\.certificate)) else { return nil }
     return """
       the cluster knows \(node) with another certificate authority; give it back the pki folder of its data directory, \
       join under a new name with --node NAME, or, when the other is gone for good: mesh-node node forget \(node)

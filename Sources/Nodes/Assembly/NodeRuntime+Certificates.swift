@@ -21,11 +21,11 @@ extension NodeRuntime {
     let leaves =
       [(HeldCertificate.Kind.node, "\(holdings.node.id)", holdings.node.leaf)]
       + holdings.workloads.sorted { $0.key < $1.key }.map { (HeldCertificate.Kind.workload, "\($0.value.id)", $0.value.leaf) }
-    let own = leaves.compactMap { kind, name, leaf in
+    let meshCertificates = leaves.compactMap { kind, name, leaf in
       leaf.map { HeldCertificate(name: name, kind: kind, certificate: $0, remedy: renewal) }
     }
     let operators = parts.authority.operatorAuthority
-    let above = (operators?.above ?? []).map {
+    let operatorChain = (operators?.above ?? []).map {
       HeldCertificate(
         name: $0.subject, kind: .ca, certificate: $0,
         remedy: "no certificate lasts longer; take a renewed authority before: mesh-node cert ca use FOLDER")
@@ -39,7 +39,7 @@ extension NodeRuntime {
         remedy: "\(owner) renews it while it runs; start that node, or, if it is gone for good: mesh-node node forget \(owner)")
     }
     let listeners = await snapshots.serving?.snapshot.gateways ?? []
-    return own + gatewayCertificates.held(by: listeners) + above + authorities
+    return meshCertificates + gatewayCertificates.held(by: listeners) + operatorChain + authorities
   }
 
   nonisolated var nodeAuthorities: [Certificate] { parts.nodeAuthorities(in: cluster.view.control) }
@@ -50,12 +50,12 @@ extension NodeRuntime {
 
   /// The certificate and clock problems that break calls between nodes.
   func certificateFaults(in serving: ServedSnapshot) async -> [Problem] {
-    let own = serving.certificates?.node ?? parts.identity
+    let nodeIdentity = serving.certificates?.node ?? parts.identity
     let workloads = serving.certificates?.workloads ?? [:]
     let now = parts.clock.seconds
     let remedy = "see that the voters have a quorum, and that all hosts follow one time server"
     var faults: [Problem] = []
-    if own.hasLapsed || own.leaf?.isValid(at: now) != true {
+    if nodeIdentity.hasLapsed || nodeIdentity.leaf?.isValid(at: now) != true {
       let text = "the certificate of this node is no longer valid, and the certificate authority has not renewed it yet"
       faults.append(Problem(.certificateInvalid, text, severity: .notReady, remedy: remedy))
     }
@@ -69,7 +69,7 @@ extension NodeRuntime {
         leaf == nil
           ? Problem(.starting, text, scope: .local) : Problem(.certificateInvalid, text, severity: .notReady, remedy: remedy))
     }
-    let life = own.leaf.map { $0.notAfter - $0.notBefore } ?? 0
+    let life = nodeIdentity.leaf.map { $0.notAfter - $0.notBefore } ?? 0
     if let fault = cluster.view.clockFault(certificateLife: life) {
       faults.append(Problem(.clockSkew, fault, severity: .notReady, scope: .local))
     }

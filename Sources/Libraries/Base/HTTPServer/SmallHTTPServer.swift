@@ -137,14 +137,15 @@ public final class HTTPExchange: Sendable {
   public func respond(_ response: HTTPResponse) {
     var response = response
     response.keepsAlive = false
-    // Send a large body separately from the head, to avoid copying it.
+    // Send a large body separately from the head, to avoid copying it. `separateBody` is empty if `bytes` is the whole
+    // response.
     let isLong = wantsBody && response.body.count > 1 << 20
     let serialized: [UInt8]? = response.serialized(withBody: wantsBody && !isLong)
     let bytes = serialized ?? Array("HTTP/1.1 500 Internal Server Error\r\ncontent-length: 0\r\n\r\n".utf8)
-    let body = isLong && serialized != nil ? response.body : []
+    let separateBody = isLong && serialized != nil ? response.body : []
     connection.loop.post { [connection] in
-      if !body.isEmpty { connection.value.send(bytes) }
-      connection.value.finish(body.isEmpty ? bytes : body)
+      if !separateBody.isEmpty { connection.value.send(bytes) }
+      connection.value.finish(separateBody.isEmpty ? bytes : separateBody)
     }
   }
 
@@ -212,6 +213,7 @@ final class SmallHTTPConnection: EventHandler {
   private var isAnswering = false
   private var hasClientEnded = false
   private var closesWhenWritten = false
+  /// Set while the response is an open-ended stream, and called when the connection closes.
   private var closeAction: (@Sendable () -> Void)?
   private var writtenAction: ((Bool) -> Void)?
   private var deadline: TimerToken?
@@ -284,7 +286,8 @@ final class SmallHTTPConnection: EventHandler {
       case .wouldBlock: return
       case .endOfStream where isAnswering && closeAction == nil:
         // A half-closed client still gets a response, but not an open-ended stream, since its disconnect could not end it.
-        if !exchange(&hasClientEnded, with: true) { closeUnlessRead() }
+        let hadEndedBefore = exchange(&hasClientEnded, with: true)
+        if !hadEndedBefore { closeUnlessRead() }
         return
       case .endOfStream, .failed: return close()
       }

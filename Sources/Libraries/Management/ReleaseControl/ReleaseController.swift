@@ -25,11 +25,15 @@ package actor ReleaseController: NodeComponent {
   private let observer: ReleaseObserver
   private let report: Report
   /// The inputs of each release's last evaluation, and the nodes that have called its service.
-  private var judged: [ObjectKey: Judged] = [:]
+  private var judged: [ObjectKey: Evaluation] = [:]
+  /// The time step up to which the releases under way were last evaluated.
   private var judgedStep: UInt64?
   private var decoded: (stored: [RecordKey: ObjectRecord], all: [ReleaseRecord]) = ([:], [])
+  /// The services whose releases this node had stopped by itself when the last time step ended.
   private var stopped: [ObjectKey] = []
-  private var openStep: UInt64?
+  /// The time step in which this node counts calls now; nil while there is no release.
+  private var currentStep: UInt64?
+  /// By service: how the workloads of each side have stopped during the release.
   private var stops: [ObjectKey: Stops] = [:]
 
   private struct Stops {
@@ -38,7 +42,7 @@ package actor ReleaseController: NodeComponent {
     var sides: (baseline: WorkloadStops, candidate: WorkloadStops) = (WorkloadStops(), WorkloadStops())
   }
 
-  private struct Judged: Sendable {
+  private struct Evaluation: Sendable {
     let versions: [RecordKey: LogIndex]
     let callers: Set<String>
   }
@@ -83,31 +87,36 @@ package actor ReleaseController: NodeComponent {
     return decoded.all
   }
 
+  /// Runs on every node. When a time step has ended, closes this node's counts of it, and refreshes the snapshot if that has
+  /// changed which releases are stopped here.
   private func closeStep() async -> Reconciler.Next {
     let view = cluster.view
     let underWay = records(in: view).filter(\.release.phase.isUnderWay)
     for record in underWay { local.assign(view.workloadRecords(in: record.service.namespace), to: record) }
     // A node serving its saved state can have a release before it has caught up with the Raft log.
     guard local.isSplitting || !underWay.isEmpty else {
-      openStep = nil
+      currentStep = nil
       return .never
     }
     let step = CallSeriesSteps.step(at: cluster.clock.milliseconds()).number
-    if let ended = exchange(&openStep, with: step), ended != step {
+    let previousStep = exchange(&currentStep, with: step)
+    if let ended = previousStep, ended != step {
       await collectCounts()
       local.close(step: ended)
       let stoppedNow = local.stopped.map(\.service)
-      if exchange(&stopped, with: stoppedNow) != stoppedNow { await refreshSnapshot() }
+      let stoppedBefore = exchange(&stopped, with: stoppedNow)
+      if stoppedBefore != stoppedNow { await refreshSnapshot() }
     }
     return .after(timeUntil(endOf: step))
   }
 
   private func forgetStops() { stops = [:] }
 
+  /// Notes which workloads serve each side of the releases under way, so that those that stop are counted.
   private func countStops() -> Reconciler.Next {
     let view = cluster.view
     let now = cluster.clock.milliseconds()
-    let before = exchange(&stops, with: [:])
+    let earlierStops = exchange(&stops, with: [:])
     for record in records(in: view) where record.release.phase.isUnderWay {
       // Ignore workloads on lost hosts, whose loss is not the version's fault.
       let workloads = view.workloadRecords(in: record.service.namespace).filter {
@@ -117,11 +126,12 @@ package actor ReleaseController: NodeComponent {
       func serving(_ side: ReleaseSide) -> Set<String> {
         Set(workloads.filter { sides.side(of: $0, behind: record.service.name) == side }.map(\.key))
       }
-      var own =
-        before[record.service].flatMap { $0.began == record.release.began ? $0 : nil } ?? Stops(began: record.release.began)
-      own.sides.baseline.observe(serving(.primary), at: now)
-      own.sides.candidate.observe(serving(.canary), at: now)
-      stops[record.service] = own
+      var counted =
+        earlierStops[record.service].flatMap { $0.began == record.release.began ? $0 : nil }
+        ?? Stops(began: record.release.began)
+      counted.sides.baseline.observe(serving(.primary), at: now)
+      counted.sides.candidate.observe(serving(.canary), at: now)
+      stops[record.service] = counted
     }
     return .never
   }
@@ -131,6 +141,7 @@ package actor ReleaseController: NodeComponent {
     return .milliseconds(Int64(clamping: end) - Int64(clamping: cluster.clock.milliseconds()))
   }
 
+  /// Evaluates each release whose objects have changed and, once per time step, each one that is under way.
   private func judgeAll() async -> Reconciler.Next {
     let view = cluster.view
     let all = records(in: view)
@@ -147,7 +158,8 @@ package actor ReleaseController: NodeComponent {
       due = due.dropFirst(ReleaseLimits.concurrentMax)
     }
     let next = all.contains(where: \.release.phase.isUnderWay) ? timeUntil(endOf: step) + ReleaseLimits.closingTime : nil
-    if judged.count < all.count { return .retry(atLatest: next) }
+    let hasFailedWrite = judged.count < all.count
+    if hasFailedWrite { return .retry(atLatest: next) }
     return next.map { .after($0) } ?? .never
   }
 
@@ -157,11 +169,12 @@ package actor ReleaseController: NodeComponent {
   private func judge(_ record: ReleaseRecord, in view: ClusterView) async {
     let versions = record.versions(in: view.control)
     guard let plan = record.plan(in: view.control) else {
-      judged[record.service] = Judged(versions: versions, callers: [])
+      judged[record.service] = Evaluation(versions: versions, callers: [])
       return await removeIfOrphaned(record, view.control)
     }
     let stops = self.stops[record.service].flatMap { $0.began == record.release.began ? $0.sides : nil }
     let callers = judged.removeValue(forKey: record.service)?.callers ?? []
+    // A survey asks all nodes. Between surveys, only the nodes that are known to call the service are asked.
     let isSurvey =
       callers.isEmpty || CallSeriesSteps.step(at: cluster.clock.milliseconds()).number % ReleaseLimits.stepsBetweenSurveys == 0
     var decision = await observer.decide(record, plan, in: view, asking: isSurvey ? nil : callers, stops: stops)
@@ -169,7 +182,7 @@ package actor ReleaseController: NodeComponent {
     if decision.needsEntry, !isSurvey { decision = await observer.decide(record, plan, in: view, stops: stops) }
     let isSettled = !decision.needsEntry && !ReleaseEntry(record, over: view.control).lacksStatus
     if !isSettled, await !write(decision.release, after: record, in: view) { return }
-    judged[record.service] = Judged(versions: versions, callers: Set(decision.release.callers.keys))
+    judged[record.service] = Evaluation(versions: versions, callers: Set(decision.release.callers.keys))
   }
 
   /// Returns false if the Raft entry was not accepted. The next round then decides again.

@@ -77,9 +77,10 @@ struct ReleaseObserver: Sendable {
       try await $1.pastRequests(question)
     }
     let kept: [PastRequest] = answers.values.flatMap(\.requests)
-    let own = kept.filter { names.contains($0.workload) && $0.began / 1000 >= release.began }
+    let ofCandidate = kept.filter { names.contains($0.workload) && $0.began / 1000 >= release.began }
+    // If failures are the evidence against the candidate, a 4xx other than 403 is no example of it.
     let blamesStatus = release.judges.failures.doubt < Tally.weakEvidence
-    let examples = own.filter { request in
+    let examples = ofCandidate.filter { request in
       let isClientError: Bool = request.status / 100 == 4 && request.status != 403
       return (blamesStatus || !isClientError) && Self.isPlain(request.id)
     }

@@ -24,6 +24,8 @@ struct ReleaseStart {
 
   private var service: ObjectKey { ObjectKey(kind: .service, namespace: request.namespace, name: request.service) }
 
+  /// Narrows the Service to the old version, and begins the release of the new one unless it is under way already. Without
+  /// `force`, it refuses if narrowing the selector, or ending another release, would break calls.
   func change(author: String, at now: UInt64) throws(AdminFailure) -> ConfigChange {
     for version in [request.to, request.from].compactMap(\.self) {
       let problem = version.isEmpty ? "it is empty" : NameForm.labelProblem(key: Self.label, value: version)
@@ -39,6 +41,8 @@ struct ReleaseStart {
     }
     var release = ReleaseRecord(of: service, in: control)?.release ?? Release(canary: request.service, selector: selector)
     var documents: [JSONValue] = []
+    // Three selectors: `promoted` serves now, `primary` is that narrowed to the old version, and `candidate` selects the new
+    // one.
     let promoted = release.primary.isEmpty ? selector : release.primary
     let primary = try self.primary(within: promoted)
     let candidate = primary.merging([Self.label: request.to]) { $1 }
@@ -117,6 +121,7 @@ struct ReleaseStart {
     return promoted.merging([Self.label: version]) { $1 }
   }
 
+  /// A Service object, still without a selector, for a service that only workloads imply.
   private var impliedService: JSONValue? {
     guard let compiled else { return nil }
     let ports = compiled.declaredPorts.map { port -> JSONValue in
@@ -129,6 +134,7 @@ struct ReleaseStart {
     return head(of: service).setting(["spec", "ports"], to: .array(ports))
   }
 
+  /// The stored Canary or a new one, with the request's options written into it.
   private func canary(_ key: ObjectKey) throws(AdminFailure) -> JSONValue {
     let target = ["apiVersion": "v1", "kind": "Service", "name": request.service]
     var canary =

@@ -38,6 +38,7 @@ package actor TrialController: NodeComponent {
     }
   }
 
+  /// Asks the nodes about the running trial, at most once per `pause`, and carries out the ruling.
   private func round() async -> Reconciler.Next {
     let records = TrialRecords(cluster.view.control)
     if records.beginning != current.beginning {
@@ -61,6 +62,7 @@ package actor TrialController: NodeComponent {
     return .after(Self.pause)
   }
 
+  /// Commits the ruling, with the trial's objects if it is a promotion. If those are no longer valid, drops the trial instead.
   private func carryOut(_ ruling: TrialRuling, of trial: Trial) async throws {
     let view = cluster.view
     let records = TrialRecords(view.control)

@@ -80,11 +80,15 @@ package struct TrialParticipant: NodeComponent {
     return answer
   }
 
-  /// Takes part in a trial until it is cancelled at the trial's end.
+  /// Takes part in a trial until it is cancelled at the trial's end. Trial nodes serve the change and go back at the deadline;
+  /// they and the baseline nodes count their calls per step.
   private func attend(_ trial: Trial) async {
     let node = cluster.local.name
     let counts = traffic.trialCounts
-    guard trial.lives[node] == cluster.local.incarnation || trial.baseline[node] != nil else { return }
+    // A trial node takes part only in the process that was chosen, so a restart ends its part.
+    let isChosenProcess = trial.lives[node] == cluster.local.incarnation
+    let isBaselineNode = trial.baseline[node] != nil
+    guard isChosenProcess || isBaselineNode else { return }
     let isTrialNode = trial.lives[node] != nil
     await traffic.catchUp()
     let unanswered = await traffic.newlyUnansweredRequests()
@@ -111,6 +115,7 @@ package struct TrialParticipant: NodeComponent {
   /// Refreshes the snapshot in a separate task, so that the end of a trial does not cancel a compilation that others wait for.
   private func refresh() async { await Task { await snapshots.refresh() }.value }
 
+  /// Refreshes the snapshot until it no longer has the change on trial.
   private func goBack(from trial: Trial) async {
     await refresh()
     // The clock that `TrialSeat` uses stops while the host is suspended.

@@ -30,8 +30,8 @@ struct TrialReach {
     case .authorizationPolicy, .peerAuthentication, .requestAuthentication, .wasmPlugin, .trafficExtension, .telemetry:
       return selected(by: spec, in: namespace)
     case .envoyFilter:
-      return selected(by: spec, in: namespace) + [Pattern(.sent, from: namespace == rootNamespace ? "" : namespace)]
-    case .sidecar: return [Pattern(.sent, from: namespace == rootNamespace ? "" : namespace)]
+      return selected(by: spec, in: namespace) + [Pattern(.sent, from: reach(of: namespace))]
+    case .sidecar: return [Pattern(.sent, from: reach(of: namespace))]
     case .gateway, .kubernetesGateway, .listenerSet, .gatewayClass, .ingress, .ingressClass: return [Pattern(.gateway)]
     case .virtualService:
       let gateways = spec["gateways"]?.array?.compactMap(\.string) ?? []
@@ -61,6 +61,9 @@ struct TrialReach {
     }
   }
 
+  /// The namespace that an object applies to. For the root namespace it is empty, which a pattern takes for all namespaces.
+  private func reach(of namespace: String) -> String { namespace == rootNamespace ? "" : namespace }
+
   private func sides(mesh: Bool, gateways: Bool) -> [TrialPair.Side] {
     var sides: [TrialPair.Side] = []
     if mesh { sides.append(.sent) }
@@ -68,6 +71,8 @@ struct TrialReach {
     return sides
   }
 
+  /// The calls to these hosts, as counted at each side. A host is `NAME`, `NAME.NAMESPACE.svc…` or an outside name. A wildcard,
+  /// or no host at all, matches every call.
   private func calls(at sides: [TrialPair.Side], to hosts: [String], in namespace: String) -> [Pattern] {
     sides.flatMap { side in
       (hosts.isEmpty ? ["*"] : hosts).map { host in
@@ -81,7 +86,7 @@ struct TrialReach {
 
   /// The calls to the workloads that a policy selects, and those through the gateways among them.
   private func selected(by spec: JSONValue, in namespace: String) -> [Pattern] {
-    let scope = namespace == rootNamespace ? "" : namespace
+    let scope = reach(of: namespace)
     let targets = (spec["targetRefs"]?.array ?? []) + [spec["targetRef"]].compactMap(\.self)
     guard targets.isEmpty else {
       return targets.map { target in
@@ -97,15 +102,17 @@ struct TrialReach {
       return [Pattern(.received, to: scope), Pattern(.gateway, from: scope)]
     }
     return workloads.filter { scope.isEmpty || $0.namespace.string == scope }.flatMap { entry -> [Pattern] in
-      let own = entry.namespace.string
+      let workloadNamespace = entry.namespace.string
       let labels = entry.selectableLabels
       guard wanted.allSatisfy({ labels[$0.key] == $0.value.string }) else { return [] }
-      if entry.isGateway { return [Pattern(.gateway, from: own)] }
+      if entry.isGateway { return [Pattern(.gateway, from: workloadNamespace)] }
       let services = stored.filter { object in
-        guard object.key.namespace == own, case .service(let service) = object.spec else { return false }
+        guard object.key.namespace == workloadNamespace, case .service(let service) = object.spec else { return false }
         return !service.selector.isEmpty && service.selector.allSatisfy { labels[$0.key] == $0.value }
       }
-      return (["\(entry.service)", "\(entry.name)"] + services.map(\.key.name)).map { Pattern(.received, to: own, $0) }
+      return (["\(entry.service)", "\(entry.name)"] + services.map(\.key.name)).map {
+        Pattern(.received, to: workloadNamespace, $0)
+      }
     }
   }
 }

@@ -184,42 +184,43 @@ final class RaftStore {
   /// Loads and verifies everything. Damaged data that peers can resend is dropped and marked as missing. An incomplete log that
   /// no peer has is refused, unless `acceptsLoss`.
   func load(acceptsLoss: Bool = false) throws(StorageError) -> RecoveredState {
-    let known = marks.latest
-    var state = RecoveredState(hardState: try loadHardState(orAs: known), snapshot: try loadSnapshot())
-    state.entries = try loadEntries(after: state.snapshot, mayDrop: acceptsLoss ? true : known?.hasOthers)
+    let watermark = marks.latest
+    var state = RecoveredState(hardState: try loadHardState(orAs: watermark), snapshot: try loadSnapshot())
+    state.entries = try loadEntries(after: state.snapshot, mayDrop: acceptsLoss ? true : watermark?.hasOthers)
     state.healUntil = try loadHealing(last: state.last, term: state.hardState.term)
     let start = state.snapshot?.position ?? .zero
     if let first = state.entries.first, first.index != start.index.next {
       throw .corrupt(file: file, detail: "the Raft log starts at \(first.index) where \(start.index.next) is expected")
     }
-    let isOlder = known.map { state.hold(to: $0) } ?? false
-    let hasOthers = known?.hasOthers ?? (state.voters.count > 1)
-    if let target = state.healUntil, !hasOthers, !acceptsLoss {
+    // `hold` changes `state`: it restores the term and vote from the watermark, and marks lost entries for repair.
+    let isBehindWatermark = watermark.map { state.hold(to: $0) } ?? false
+    let hasOtherVoters = watermark?.hasOthers ?? (state.voters.count > 1)
+    if let target = state.healUntil, !hasOtherVoters, !acceptsLoss {
       throw .shortened(file: file, last: state.last.index.number, lost: target.index.number)
     }
     guard state.last.term <= state.hardState.term else {
       throw .corrupt(file: file, detail: "the Raft log has entries of a later term than the server's")
     }
-    if isOlder { try keep(state.hardState, healUntil: state.healUntil) }
+    if isBehindWatermark { try keep(state.hardState, healUntil: state.healUntil) }
     var found = Watermark(state)
     // The current voter configuration may be among the missing entries.
-    if state.healUntil != nil { found.hasOthers = hasOthers }
+    if state.healUntil != nil { found.hasOthers = hasOtherVoters }
     if mark != found {
       mark = found
       try marks.write(mark, isSynced: true)
     }
-    notes = Self.words(state, isOlder: isOlder)
+    notes = Self.words(state, isBehindWatermark: isBehindWatermark)
     return state
   }
 
-  private static func words(_ state: RecoveredState, isOlder: Bool) -> [String] {
+  private static func words(_ state: RecoveredState, isBehindWatermark: Bool) -> [String] {
     if let target = state.healUntil {
       return [
         "the Raft log on this disk ends at entry \(state.last.index), but had entry \(target.index): this node neither votes nor leads "
           + "until the other voters have sent it the missing entries; check the disk"
       ]
     }
-    return isOlder
+    return isBehindWatermark
       ? ["the Raft log on this disk came back older than it was; its term and vote were kept elsewhere; check the disk"] : []
   }
 
@@ -231,11 +232,12 @@ final class RaftStore {
     }
   }
 
-  private func loadHardState(orAs known: Watermark?) throws(StorageError) -> HardState {
+  /// Loads the term and vote. If they are corrupt, restores them from the watermark.
+  private func loadHardState(orAs watermark: Watermark?) throws(StorageError) -> HardState {
     do { return try loadHardState() } catch {
-      guard case .corrupt = error, let known else { throw error }
-      try keep(known.hardState, healUntil: nil)
-      return known.hardState
+      guard case .corrupt = error, let watermark else { throw error }
+      try keep(watermark.hardState, healUntil: nil)
+      return watermark.hardState
     }
   }
 

@@ -17,12 +17,17 @@ package struct ChangedHosts {
     names = Set(objects.flatMap { Self.hosts(of: $0, index, besides: keys) })
   }
 
-  /// Returns the hosts that an object can claim, release or protect, or `*` if it does not list them.
-  private static func hosts(of object: MeshObject, _ index: ConfigurationIndex, besides known: Set<ObjectKey> = []) -> [String]
+  /// Returns the hosts that an object can claim, release or protect, or `*` if it does not list them. A policy has the hosts of
+  /// its targets.
+  ///
+  /// - Parameter countedKeys: objects whose hosts the caller counts anyway, so that they add none as targets.
+  private static func hosts(of object: MeshObject, _ index: ConfigurationIndex, besides countedKeys: Set<ObjectKey> = [])
+    -> [String]
   {
     let namespace = object.key.namespace
     let route = GatewayAPI.Topology.route(StoredObject(object, created: 0))?.common
     var names = route?.hostnames ?? []
+    // The objects that a policy attaches to. Nil is a target that is no Gateway, which may affect any host.
     var targets: [ObjectKey?] = []
     switch object.spec {
     case .virtualService(let service): names = service.hosts.map { $0.lowercased() }
@@ -39,9 +44,12 @@ package struct ChangedHosts {
       }
     }
     // A short name expands to a service's host, so treat it as possibly affecting any host.
-    if targets.isEmpty { return names.isEmpty || names.contains { !$0.contains(".") } ? ["*"] : names }
+    if targets.isEmpty {
+      let hasShortName = names.contains { !$0.contains(".") }
+      return names.isEmpty || hasShortName ? ["*"] : names
+    }
     return targets.flatMap { key -> [String] in
-      if let key, known.contains(key) { return [] }
+      if let key, countedKeys.contains(key) { return [] }
       return key.flatMap { index[$0] }.map { hosts(of: $0.object, index) } ?? ["*"]
     }
   }
@@ -54,22 +62,23 @@ package struct ChangedHosts {
       names.contains(host) || (host.hasPrefix("*") ? names : wildcards).contains { HostName.overlap($0, host) }
     }
     var ports: Set<[String]> = []
-    var oldest: Set<ObjectKey> = []
+    var gatewaysDecidingPorts: Set<ObjectKey> = []
     for stored in objects.filter({ $0.key.kind == .kubernetesGateway }).sorted(by: StoredObject.isOlder) {
       guard case .kubernetesGateway(let gateway) = stored.object.spec else { continue }
       // The oldest listener determines a port's protocol, so its Gateway is always kept.
       for listener in gateway.listeners {
         let portKey: [String] = ["\(listener.port)", listener.protocol] + gateway.askedAddresses
-        if ports.insert(portKey).inserted { oldest.insert(stored.key) }
+        if ports.insert(portKey).inserted { gatewaysDecidingPorts.insert(stored.key) }
       }
     }
     // A renewed certificate affects only the handshakes of Istio's servers, so the Istio Gateways of other hosts can be left out,
     // unless there are also Gateway API listeners.
     let isRenewal = changed.allSatisfy { $0.key.kind == .secret && !$0.key.name.hasSuffix("-cacert") }
-    let keepsServers = !isRenewal || !oldest.isEmpty
+    let keepsServers = !isRenewal || !gatewaysDecidingPorts.isEmpty
+    // The partition moves the objects that are only for other hosts behind `split`.
     var all = objects
     let split = all.partition { stored in
-      let isNeeded = oldest.contains(stored.key) || (keepsServers && stored.key.kind == .gateway)
+      let isNeeded = gatewaysDecidingPorts.contains(stored.key) || (keepsServers && stored.key.kind == .gateway)
       return !isNeeded && !Self.hosts(of: stored.object, index).contains(where: isConcerned)
     }
     let kept = all[..<split]

@@ -20,7 +20,7 @@ final class ManagedRequest: TimerHandler {
   private var hasBegunAttempt = false
   private var requestTimer = TimerToken.none
   private var streamTimer = TimerToken.none
-  /// The callee's manager has refused the request.
+  /// Whether a local reply comes from the callee's manager. `enter` sets it before its checks, since they reply at once.
   private var isRefusedByCallee = false
 
   init(_ exchange: Exchange) {
@@ -101,10 +101,11 @@ final class ManagedRequest: TimerHandler {
     tellClient(exchange.peers.sourceLocal.map { exchange.snapshot.localWorkloads[$0].address }, by: manager)
     hideAcceptEncoding(for: filters)
     armTimers(of: manager)
-    let goOn = { [unowned exchange] in if exchange.admit(to: target, by: addressed) { exchange.admitted(at: .workload(target)) }
+    let resume = { [unowned exchange] in
+      if exchange.admit(to: target, by: addressed) { exchange.admitted(at: .workload(target)) }
     }
     // A request to a newly registered workload cannot pause: its indices are valid only until the next state update.
-    let isAdmitted = buffer.admit(upTo: filters.bodyLimit, then: target.isNew ? nil : goOn)
+    let isAdmitted = buffer.admit(upTo: filters.bodyLimit, then: target.isNew ? nil : resume)
     isRefusedByCallee = false
     return isAdmitted
   }
@@ -150,12 +151,13 @@ final class ManagedRequest: TimerHandler {
     }
   }
 
+  /// Ends the request when its time is up. The request timer limits only its arrival, and the stream timer the whole exchange.
   func timerFired(_ token: TimerToken) {
     let exchange = exchange
     guard exchange.managed === self else { return }
-    let isWhole = exchange.body.hasEnded || exchange.head.wantsUpgrade || exchange.client?.requestIsComplete == true
+    let hasWholeRequest = exchange.body.hasEnded || exchange.head.wantsUpgrade || exchange.client?.requestIsComplete == true
     if token == requestTimer {
-      if isWhole { return }
+      if hasWholeRequest { return }
       exchange.reply(
         ProxyReply(LocalReply(status: 408, body: "request timeout", flags: [], details: "request_overall_timeout")))
     } else if !exchange.makeWayForReply() {
@@ -165,7 +167,7 @@ final class ManagedRequest: TimerHandler {
     } else {
       let text = "downstream duration timeout"
       exchange.reply(
-        ProxyReply(LocalReply(status: isWhole ? 504 : 408, body: text, flags: [], details: "max_duration_timeout")))
+        ProxyReply(LocalReply(status: hasWholeRequest ? 504 : 408, body: text, flags: [], details: "max_duration_timeout")))
     }
     exchange.client?.flush()
   }
@@ -224,6 +226,7 @@ extension ManagedRequest {
     return page
   }
 
+  /// Sets the `server` header as `server_header_transformation` and `server_name` ask.
   private func nameServer(in headers: inout HeaderBlock, by manager: ConnectionManager, isCallee: Bool) {
     let name = Array((manager.defaults.headers.server ?? "istio-envoy").utf8)
     // Remove the `server` header that the upstream node added, since the patch is meant to suppress it.

@@ -78,8 +78,8 @@ extension ServingState {
   /// Whether the application gets HTTP/2 for a call to this port of the target's service, or else to its first port.
   @inline(never) func speaksHTTP2(at target: InboundTarget, calledAt port: UInt16) -> Bool {
     let all = target.isNew ? [] : snapshot.localWorkloads[target.localWorkload].versions[target.port] ?? []
-    let own = all.filter { $0.service == target.service }
-    return (own.first { $0.servicePort == port } ?? own.first)?.isHTTP2 ?? target.protocol.isHTTP2
+    let ofService = all.filter { $0.service == target.service }
+    return (ofService.first { $0.servicePort == port } ?? ofService.first)?.isHTTP2 ?? target.protocol.isHTTP2
   }
 
   /// The target for a request that names one of several services. The peer's claim must not bypass a policy: it counts only for a
@@ -159,6 +159,8 @@ extension ServingState {
     return nil
   }
 
+  /// The workload's port that a captured inbound connection is for. It is found by the container's network, else by the
+  /// workload known to own the port, else by the called address or just its port.
   func capturedTarget(of caller: DownstreamConnectionInfo) -> InboundTarget? {
     guard let port = caller.localAddress.port, let listening = caller.port.address.ip else { return nil }
     if caller.port.isInContainer {

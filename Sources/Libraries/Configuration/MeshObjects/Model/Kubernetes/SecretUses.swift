@@ -100,8 +100,10 @@ package struct SecretUses: Sendable {
         [parts[0], workload.namespace].map { ObjectKey(kind: .secret, namespace: $0, name: parts[1]) }
       }
     case .destinationRule(let rule):
-      guard rule.workloadSelector.map({ isOfNamespace && Labels.match($0, workload.labels) }) ?? workload.isGateway
-      else { return [] }
+      // Without a selector, only gateways use the rule's credentials.
+      let usesCredentials =
+        rule.workloadSelector.map { isOfNamespace && Labels.match($0, workload.labels) } ?? workload.isGateway
+      guard usesCredentials else { return [] }
       return rule.credentialNames.flatMap(credential)
     case .proxyExtension(let plugin):
       // Plug-ins of every namespace may select the default gateway.

@@ -73,6 +73,8 @@ enum LocalReplyPatch {
     }
   }
 
+  /// Parses a format into the parts between which the reply's body is inserted, and reports its problems at `field`. Nil if it
+  /// has a stray `%`.
   private static func text(_ written: String, _ field: String, _ fields: inout Fields) -> ReplyFormat.Text? {
     let parts = written.split(separator: "%LOCAL_REPLY_BODY%", omittingEmptySubsequences: false)
     let formats = parts.compactMap { CommandFormat(String($0)) }
