@@ -28,6 +28,7 @@ public final class ProxyRuntime: Sendable {
   /// Emits each JWKS that lacked a token's signing key, and so may need refreshing.
   public let missedKeySets: AsyncStream<TokenRule.KeySource>
 
+  /// What the runtime has published so far, and the calls that the node's previous process has recorded.
   private struct Book {
     var open: [ProxyListener: SocketAddress] = [:]
     var generation: UInt64 = 0
@@ -85,13 +86,13 @@ public final class ProxyRuntime: Sendable {
     let before = book.withLock { $0 }
     // Outside the lock: it reads files and may take long, and the node's status must not wait for it.
     let serving = ServingState(state, generation: before.generation + 1, after: before.serving)
-    let known = book.withLock { book in
+    let alreadyOpen = book.withLock { book in
       book.generation = serving.generation
       book.serving = serving
       return book.open
     }
     let wanted = Set(state.listeners)
-    let gone = known.keys.filter { !wanted.contains($0) }
+    let gone = alreadyOpen.keys.filter { !wanted.contains($0) }
     resolver.refresh(every: state.snapshot.settings.dnsRefreshRate)
     // Install the snapshot first, so that a new listener never runs with a state that lacks it.
     await onEachWorker { worker in
@@ -104,7 +105,7 @@ public final class ProxyRuntime: Sendable {
     var statuses: [ListenerStatus] = []
     var shared: [SharedListener] = []
     for listener in state.listeners {
-      if let address = known[listener] {
+      if let address = alreadyOpen[listener] {
         statuses.append(ListenerStatus(listener: listener, address: address))
       } else {
         statuses.append(await open(listener, noting: &shared))
@@ -439,7 +440,8 @@ public final class ProxyRuntime: Sendable {
   private func ask<Result: Sendable>(_ body: @escaping @Sendable (Worker) -> Result, into answers: WorkerAnswers<Result>) {
     for (index, worker) in workers.enumerated() {
       worker.loop.post {
-        if answers.add(body(worker.value), of: index) { self.overdueQuestions.subtract(1, ordering: .relaxed) }
+        let completesOverdueQuestion = answers.add(body(worker.value), of: index)
+        if completesOverdueQuestion { self.overdueQuestions.subtract(1, ordering: .relaxed) }
       }
     }
   }

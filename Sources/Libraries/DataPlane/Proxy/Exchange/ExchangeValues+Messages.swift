@@ -9,13 +9,15 @@ import Traffic
 extension ExchangeValues {
   func appendMessage(_ command: CommandOperator, to out: inout [UInt8]) {
     switch command {
-    case .field(let message, let name, let other, let hasQuery):
+    case .field(let message, let name, let fallbackName, let hasQuery):
       let start = out.count
       append(message, name, to: &out)
-      if out.count == start, let other { append(message, other, to: &out) }
+      if out.count == start, let fallbackName { append(message, fallbackName, to: &out) }
       if !hasQuery { Self.dropQuery(from: start, in: &out) }
     case .headBytes(let message): out += String(headBytes(message)).utf8
     case .path(let source, let hasQuery):
+      // Unless the operator asks for one of the two, the path before a rewrite comes first, and the current
+      // path is the fallback.
       let start = out.count
       if source != .current { appendRequestField(Array("x-envoy-original-path".utf8), to: &out) }
       if source != .original, out.count == start { appendRequestField(Array(":path".utf8), to: &out) }
@@ -93,7 +95,8 @@ extension ExchangeValues {
     }
   }
 
-  /// Appends the trace ID from the request's own headers, whether or not this proxy traces it.
+  /// Appends the trace ID from the request's own headers, whether or not this proxy traces it. The first usable header wins:
+  /// `traceparent`, `b3`, then `x-b3-traceid`.
   private func appendTraceID(to out: inout [UInt8]) {
     let headers = exchange.head.headers
     if let value = headers.value(.traceparent), let context = TraceContext(traceparent: headers.bytes.span.extracting(value)) {

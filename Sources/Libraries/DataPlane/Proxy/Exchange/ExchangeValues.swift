@@ -11,6 +11,7 @@ struct ExchangeValues: CommandValues {
   /// The response headers. Set for response header operations, and for logs that need them.
   var response: HeaderBlock?
   var trailers: HeaderBlock?
+  /// Whether the values are read as the access log reads them, after the response. False for header values, which come earlier.
   var isLogged = false
   /// Whether filter state of the client workload, the server workload or neither may be shown.
   var readers = FilterValues.Readers.neither
@@ -19,6 +20,7 @@ struct ExchangeValues: CommandValues {
     switch command {
     case .address(.client, let part): appendClient(part, to: &out)
     case .requestedServerName(let source, let host): appendServerName(source, host, to: &out)
+    // The client's connection appends the values that describe it, and returns false for all other operators.
     case _ where exchange.caller.append(command, random: &exchange.worker.random, to: &out): break
     case .field, .headBytes, .path, .query, .queryParameter, .traceID, .streamID: appendMessage(command, to: &out)
     case .upstreamProtocol, .upstreamName, .upstreamCluster, .tls(.upstream, _), .certificate(.upstream, _, _),
@@ -65,8 +67,8 @@ struct ExchangeValues: CommandValues {
   /// The status of a gRPC call: the one that it sent, or else its HTTP status in gRPC's terms.
   private var grpcStatus: UInt8? {
     guard exchange.isGRPC else { return nil }
-    let told = exchange.grpc?.status ?? trailers.flatMap(GRPCStatus.read) ?? response.flatMap(GRPCStatus.read)
-    return told ?? (exchange.info.status == 0 ? nil : LocalReply.grpcStatus(forHTTP: exchange.info.status))
+    let sentStatus = exchange.grpc?.status ?? trailers.flatMap(GRPCStatus.read) ?? response.flatMap(GRPCStatus.read)
+    return sentStatus ?? (exchange.info.status == 0 ? nil : LocalReply.grpcStatus(forHTTP: exchange.info.status))
   }
 
   // MARK: Time
@@ -104,6 +106,8 @@ struct ExchangeValues: CommandValues {
     (trusted ?? exchange.caller.address).append(part, to: &out)
   }
 
+  /// Appends the first value that is not empty, of those that `source` and `host` allow: the TLS server name, the host before a
+  /// rewrite, and the current host.
   private func appendServerName(_ source: ServerNameSource, _ host: RequestHost, to out: inout [UInt8]) {
     let start = out.count
     if source != .hostFirst { exchange.caller.appendServerName(to: &out) }

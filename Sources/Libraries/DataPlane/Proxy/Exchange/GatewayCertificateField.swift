@@ -41,7 +41,7 @@ extension DownstreamConnectionInfo {
   /// The header element for the client's verified certificate: `Hash`, `Cert`, `Chain`, `Subject`, `URI` and `DNS`, in Istio's format.
   fileprivate func provenElement(_ details: ProxyDefaults.CertificateDetails) -> [UInt8]? {
     guard let certificate else { return nil }
-    if let known = cache.certificateElement, known.details == details { return known.text }
+    if let cached = cache.certificateElement, cached.details == details { return cached.text }
     var text = Array("Hash=\(hexString(certificate.fingerprint))".utf8)
     if details.certificate ?? true { Self.append(";Cert", [certificate], to: &text) }
     if details.chain { Self.append(";Chain", [certificate] + certificateIssuers, to: &text) }
@@ -49,15 +49,17 @@ extension DownstreamConnectionInfo {
     let uris = details.uri ? certificate.uris : []
     let dnsNames = details.dns ? certificate.dnsNames : []
     for (key, names) in [(";URI=", uris), (";DNS=", dnsNames)] {
-      for name in names
-      where name.allSatisfy({
-        $0 > ASCII.space && $0 < ASCII.delete && $0 != ASCII.quote && $0 != ASCII.comma && $0 != ASCII.semicolon
-      }) {
+      for name in names where name.allSatisfy(Self.isSafeWithoutQuotes) {
         text += Array(key.utf8) + name
       }
     }
     cache.certificateElement = (details, text)
     return text
+  }
+
+  /// Whether the byte is visible ASCII, and cannot be taken for a delimiter of the header.
+  private static func isSafeWithoutQuotes(_ byte: UInt8) -> Bool {
+    byte > ASCII.space && byte < ASCII.delete && byte != ASCII.quote && byte != ASCII.comma && byte != ASCII.semicolon
   }
 
   /// Appends certificates as URL-encoded PEM, unless they would exceed the header size limit.

@@ -18,9 +18,9 @@ struct RequestOverrides {
   var perTryTimeout: Duration?
 
   /// Adds the caller's retry conditions to the route's policy. As in Envoy, the default is one retry.
-  func adding(to written: RetryPolicy?) -> RetryPolicy? {
-    guard written != nil || !conditions.isEmpty else { return nil }
-    var policy = written ?? RetryPolicy(attempts: 1, conditions: [])
+  func adding(to routePolicy: RetryPolicy?) -> RetryPolicy? {
+    guard routePolicy != nil || !conditions.isEmpty else { return nil }
+    var policy = routePolicy ?? RetryPolicy(attempts: 1, conditions: [])
     policy.conditions.formUnion(conditions)
     policy.implied.subtract(conditions)
     if !statusCodes.isEmpty { policy.statusCodes = Array(Set(policy.statusCodes + statusCodes)).sorted() }
@@ -37,8 +37,9 @@ extension RequestOverrides {
     guard caller.isInside(forwardedFor: headers, isWorkload: isWorkload) else { return nil }
     let fields = OverrideFields(headers: headers)
     var overrides = RequestOverrides()
-    overrides.conditions = fields.conditions(.retryOn).subtracting(.grpc).union(
-      fields.conditions(.retryGRPCOn).intersection(.grpc))
+    let httpConditions = fields.conditions(.retryOn).subtracting(.grpc)
+    let grpcConditions = fields.conditions(.retryGRPCOn).intersection(.grpc)
+    overrides.conditions = httpConditions.union(grpcConditions)
     overrides.statusCodes = fields.list(.retriableStatusCodes).compactMap { parseDecimal($0, max: 599).map { UInt16($0) } }
       .sorted()
     overrides.headerNames = fields.list(.retriableHeaderNames).compactMap { HeaderName(bytes: $0) }
@@ -49,6 +50,7 @@ extension RequestOverrides {
   }
 }
 
+/// Parses the values of the override headers.
 private struct OverrideFields {
   let headers: HeaderBlock
 
@@ -77,14 +79,14 @@ extension DownstreamConnectionInfo {
   /// Whether the request comes from a workload or a private address. Headers forwarded on behalf of an external client are not trusted
   /// (Envoy, "internal requests").
   fileprivate func isInside(forwardedFor headers: HeaderBlock, isWorkload: Bool) -> Bool {
-    guard let value = headers.value(.forwardedFor) else { return isWorkload || address.ip?.isOfSite ?? true }
-    return IPAddress(headers.text(value))?.isOfSite ?? false
+    guard let value = headers.value(.forwardedFor) else { return isWorkload || address.ip?.isPrivateOrLoopback ?? true }
+    return IPAddress(headers.text(value))?.isPrivateOrLoopback ?? false
   }
 }
 
 extension IPAddress {
   /// Whether the address is private (RFC 1918, RFC 4193) or loopback.
-  fileprivate var isOfSite: Bool {
+  fileprivate var isPrivateOrLoopback: Bool {
     if isLoopback { return true }
     let bytes = unmapped.bytes
     guard bytes.count == 4 else { return bytes.first.map { $0 & 0xFE == 0xFC } ?? false }

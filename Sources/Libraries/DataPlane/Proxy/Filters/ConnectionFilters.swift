@@ -37,6 +37,7 @@ final class ConnectionFilters: FilterChainOwner {
     self.server = FilteredEnd(server.end, .response, chain, early: server.early)
     chain.owner = self
     chain.append(filters)
+    // For network filters, the request's head stands for the new connection.
     chain.receive(MessageParts(hasHead: true), .request)
   }
 
@@ -75,6 +76,8 @@ final class FilteredEnd: TCPEnd {
 
   fileprivate func chainAdvanced() { awaitsChain = false }
 
+  /// Returns the chain's output. If there is none, this feeds the chain from the inner end and reports `wouldBlock`, because
+  /// the filters run only at the end of the turn.
   func read(into buffer: UnsafeMutableRawBufferPointer) -> IOResult {
     let count = min(buffer.count, chain[direction].output.body.count)
     if count > 0 {

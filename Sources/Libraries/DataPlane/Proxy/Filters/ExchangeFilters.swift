@@ -88,6 +88,8 @@ final class ExchangeFilters: FilterChainOwner {
   func run(_ filters: [StreamFilter], isForOneAttempt: Bool = false, then next: @escaping () -> Void) {
     guard continuation == nil else { return chain.interrupt(.reply(.filterFailed)) }
     continuation = next
+    // The new filters start from the chain's output. Put the head there, then the body that the exchange had already taken, and
+    // then the rest of the output.
     var parts = takeBackBody()
     parts.hasHead = true
     parts.append(chain.request.output)
@@ -117,8 +119,14 @@ final class ExchangeFilters: FilterChainOwner {
     chain.receive(MessageParts(hasEnd: true), .request)
   }
 
+  /// Hands the exchange the request parts that have passed all filters, and reads more of the body if the chain has room.
+  /// Each step may end the exchange, and so close the chain.
   private func advanceRequest() {
-    if chain.request.output.hasHead, !awaitsRequestLength { releaseHead() } else if holdsRequest { sendContinue() }
+    if chain.request.output.hasHead, !awaitsRequestLength {
+      releaseHead()
+    } else if holdsRequest {
+      sendContinue()
+    }
     guard isOpen, !chain.isRequestStopped else { return }
     if !holdsRequest, !chain.request.output.isEmpty { releaseBody(chain.request.output.take()) }
     if isOpen, takesRequestBody { exchange.pumpRequestBody() }
@@ -126,6 +134,7 @@ final class ExchangeFilters: FilterChainOwner {
     if isOpen, let check = exchange.pipeline?.pending { exchange.sendWithBody(check) }
   }
 
+  /// Whether the head waits for the whole body, so that a short body that a filter may resize still gets a `content-length`.
   private var awaitsRequestLength: Bool {
     guard !chain.request.output.hasEnd, case .length(let length) = exchange.head.framing else { return false }
     return length <= FilterLimits.measuredBodyBytes && chain.request.output.body.count <= FilterLimits.bodyBytes
@@ -139,6 +148,7 @@ final class ExchangeFilters: FilterChainOwner {
     exchange.client?.sendContinue()
   }
 
+  /// Writes the filters' changes into the request's head, and lets the exchange take its next step.
   private func releaseHead() {
     chain.request.output.hasHead = false
     let state = exchange.state
@@ -169,7 +179,9 @@ final class ExchangeFilters: FilterChainOwner {
     guard exchange.head.framing.fits(requestBytes, ends: parts.hasEnd) else {
       return chain.interrupt(.reply(.invalidFilterOutput))
     }
-    if chain.isMarked, chain.recorded == nil, exchange.attempt.isReady { exchange.forbidReplay() }
+    // A retry needs the body as it was before the endpoint's filters.
+    let lacksUnfilteredBody: Bool = chain.isMarked && chain.recorded == nil
+    if lacksUnfilteredBody, exchange.attempt.isReady { exchange.forbidReplay() }
     parts.body.withUnsafeBufferPointer { exchange.forwardBody($0) }
     if parts.hasEnd {
       exchange.endRequest()
@@ -226,8 +238,11 @@ final class ExchangeFilters: FilterChainOwner {
     chain.receive(MessageParts(hasEnd: true), .response)
   }
 
+  /// Sends the client the response parts that have passed all filters, and resumes a paused upstream once there is room.
   private func advanceResponse() {
-    if chain.response.output.hasHead, !releaseResponseHead() { return chain.interrupt(.reply(.invalidFilterOutput)) }
+    if chain.response.output.hasHead {
+      guard releaseResponseHead() else { return chain.interrupt(.reply(.invalidFilterOutput)) }
+    }
     let parts = chain.response.output.take()
     if let responseFraming, responseFraming != .none {
       responseBytes += UInt64(parts.body.count)
@@ -244,6 +259,7 @@ final class ExchangeFilters: FilterChainOwner {
     exchange.attempt.upstream?.resume()
   }
 
+  /// Sends the filtered head, framed for the filtered body. False if the head is invalid or the client is gone.
   private func releaseResponseHead() -> Bool {
     guard var head = response.take(), exchange.client != nil else { return false }
     let status = head.status

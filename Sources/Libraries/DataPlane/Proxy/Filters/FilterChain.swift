@@ -53,6 +53,7 @@ final class FilterChain: TurnHandler {
   private var mark: Int?
   /// A copy of the request as it reached the filter at `mark`; nil if it is too large to keep.
   private(set) var recorded: MessageParts?
+  /// Set only in the copy that `init(remainsOf:)` makes, which has no owner to ask.
   private var lastAttributes: RecordedAttributes?
   /// The memory reservation for the longest body that a filter has buffered.
   private(set) var place: BufferReservation?
@@ -142,6 +143,7 @@ final class FilterChain: TurnHandler {
 
   private func close(_ filter: StreamFilter) {
     if let queue = filter.queue { queue.run(.close, of: filter) } else { filter.handle(.close) }
+    // A filter that has handled `close` has dropped its chain. Any other still needs the stream's data for that callback.
     if filter.chain != nil { filter.chain = FilterChain(remainsOf: self) }
   }
 
@@ -158,8 +160,8 @@ final class FilterChain: TurnHandler {
     !self[direction].inputHasEnded && filters.allSatisfy { $0[direction].arrived.body.count < ProxyLimits.outputHighWater }
   }
 
-  /// Whether a filter may write a body of this length. If the shared budget is exhausted, the stream ends rather than passing
-  /// unmodified.
+  /// Whether a filter may write a body of this length. Beyond the limit for one body, only the write fails. If the shared
+  /// budget is exhausted, the stream also ends, rather than passing unmodified.
   func mayWrite(_ bytes: Int, _ direction: FilterDirection) -> Bool {
     guard let refusal = refusal(ofHolding: bytes, direction) else { return true }
     if !exceedsLimit(bytes, direction) { interrupt(.reply(refusal)) }
@@ -223,6 +225,8 @@ final class FilterChain: TurnHandler {
     }
   }
 
+  /// Moves message parts through one filter until it stops: from `arrived` to `held` as it sees them, and from there to the
+  /// next filter once it resumes.
   private func run(_ index: Int, _ direction: FilterDirection) {
     let filter = filters[index]
     while canRun(filter, direction), !filter.waitsForVM() {
@@ -230,7 +234,7 @@ final class FilterChain: TurnHandler {
         let parts = filter[direction].held.take()
         filter[direction].isFinished = parts.hasEnd
         deliver(parts, direction, to: direction == .request ? index + 1 : index - 1)
-      } else if filter.isBypassed || (direction == .response && !filter[.request].hasBegun && !filter.seesEveryResponse) {
+      } else if isSkipped(filter, direction) {
         let parts = filter[direction].arrived.take()
         filter[direction].held.append(parts)
       } else {
@@ -239,13 +243,22 @@ final class FilterChain: TurnHandler {
     }
   }
 
+  /// Whether parts pass the filter unseen: it is bypassed, or they answer a request that never reached it.
+  @inline(__always) private func isSkipped(_ filter: StreamFilter, _ direction: FilterDirection) -> Bool {
+    filter.isBypassed || (direction == .response && !filter[.request].hasBegun && !filter.seesEveryResponse)
+  }
+
+  /// Splits one event off the parts that have arrived, and shows it to the filter: the head, or else all of the body so far, or
+  /// else the trailers. Each `swap` moves a part from `rest` to `event`.
   private func showNextEvent(to filter: StreamFilter, _ direction: FilterDirection) {
     var rest = filter[direction].arrived.take()
     var event = MessageParts()
     if rest.hasHead { swap(&event.hasHead, &rest.hasHead) } else { swap(&event.body, &rest.body) }
     let hasTrailers = self[direction].trailers != nil
     let isTrailers = event.isEmpty && hasTrailers
-    let isLastEvent: Bool = isTrailers || (rest.body.isEmpty && !hasTrailers && !(isNetwork && event.hasHead))
+    // The end of the message goes with its last event. The opening of a TCP connection is never that event.
+    let opensConnection: Bool = isNetwork && event.hasHead
+    let isLastEvent: Bool = isTrailers || (rest.body.isEmpty && !hasTrailers && !opensConnection)
     if isLastEvent { swap(&event.hasEnd, &rest.hasEnd) }
     let count = filter[direction].held.body.count + event.body.count
     if count > ProxyLimits.longBodyBytes, filter[direction].flow == .buffering,
@@ -268,6 +281,8 @@ final class FilterChain: TurnHandler {
     if let queue = filter.queue { queue.begin(shown, of: filter) } else { filter.handle(shown) }
   }
 
+  /// Queues parts for the filter at `index`, or as output if the index lies beyond either end of the chain. Request parts that
+  /// reach the mark are also recorded for `rollBack`.
   private func deliver(_ parts: MessageParts, _ direction: FilterDirection, to index: Int) {
     if direction == .request, index == mark, let count = recorded?.body.count {
       if count + parts.body.count > ProxyLimits.longBodyBytes { recorded = nil } else { recorded?.append(parts) }

@@ -42,7 +42,7 @@ final class FilteredHTTPConnection: ClientConnection, FilteredConnection, TCPEnd
     // Only a client that uses this port as its HTTP proxy may ask for a tunnel. A captured client already has a destination.
     guard caller.port.lendsIdentity, caller.destination == nil else { return startRelay() }
     client.observer = self
-    look(after: worker.state.options.headerTimeout)
+    restartTimer(after: worker.state.options.headerTimeout)
     endReady(client)
   }
 
@@ -76,7 +76,7 @@ final class FilteredHTTPConnection: ClientConnection, FilteredConnection, TCPEnd
     filters.client.whenWritingEnds = { [weak self] in self?.answered() }
     let relay = TCPRelay(client: filters.client, server: filters.server, worker: worker, observer: self)
     self.relay = relay
-    look(after: worker.state.options.stalledTimeout)
+    restartTimer(after: worker.state.options.stalledTimeout)
     worker.serveHTTP(ByteStream(serverSocket), from: caller, isFiltered: true)
     relay.start()
   }
@@ -98,17 +98,17 @@ final class FilteredHTTPConnection: ClientConnection, FilteredConnection, TCPEnd
   /// Whether the HTTP server has closed its socket. The server enforces the timeouts, so the connection must then close too.
   private var isServerGone: Bool {
     guard let descriptor = server?.plainDescriptor else { return false }
+    // With no events requested, `poll` reports only a hang-up or an error.
     var request = pollfd(fd: descriptor, events: 0, revents: 0)
     return poll(&request, 1, 0) == 1
   }
 
   private func answered() {
     isAnswered = true
-    look(after: ProxyLimits.drainIdle)
+    restartTimer(after: ProxyLimits.drainIdle)
   }
 
-  /// Restarts the timer.
-  private func look(after time: Duration) {
+  private func restartTimer(after time: Duration) {
     worker.loop.cancel(timer)
     timer = worker.loop.schedule(after: time, self)
   }
@@ -116,12 +116,13 @@ final class FilteredHTTPConnection: ClientConnection, FilteredConnection, TCPEnd
   func timerFired(_ token: TimerToken) {
     guard token == timer else { return }
     timer = .none
+    // Without a relay, the client has not sent its first bytes in time.
     guard let relay else { return close() }
     let timeout = isAnswered ? ProxyLimits.drainIdle : worker.state.options.stalledTimeout
-    guard isServerGone else { return look(after: timeout) }
+    guard isServerGone else { return restartTimer(after: timeout) }
     // The server has closed, but the client may still be reading the rest of its output.
     let isStillDelivering: Bool = !isAnswered && worker.loop.now - lastMoved < timeout
-    if isStillDelivering { return look(after: timeout) }
+    if isStillDelivering { return restartTimer(after: timeout) }
     relay.stop(abortively: !isAnswered)
     finish()
   }
@@ -129,7 +130,7 @@ final class FilteredHTTPConnection: ClientConnection, FilteredConnection, TCPEnd
   var evictableSince: Instant? { relay == nil || isServerGone ? lastMoved : nil }
   func process() {}
   func adopt(_ state: ServingState) {}
-  func drain() { if relay == nil { look(after: ProxyLimits.drainIdle) } }
+  func drain() { if relay == nil { restartTimer(after: ProxyLimits.drainIdle) } }
 
   func close() {
     guard !isClosed else { return }

@@ -105,7 +105,9 @@ final class HeaderMap {
       return true
     }
     guard let name = HeaderName(bytes: name) else { return false }
-    return name.known.isSetByProxy || (appending ? block.add(name, value) : block.set(name, value))
+    // A change to a header that only the proxy writes is ignored, but is no error.
+    if name.known.isSetByProxy { return true }
+    return appending ? block.add(name, value) : block.set(name, value)
   }
 
   func remove(_ name: [UInt8]) {

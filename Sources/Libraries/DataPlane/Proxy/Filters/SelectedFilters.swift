@@ -44,6 +44,7 @@ struct SelectedFilters {
   /// Set where EnvoyFilters patch the workload's HTTP filters or routes.
   private(set) var patches: ServedRoute?
   private var isInbound = false
+  /// The number of entries that the stream has passed, and so the index of the next one.
   private var passed = 0
 
   init() {}

@@ -37,6 +37,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
   var output = OutputBuffer()
   var writer = ResponseWriter()
 
+  /// The socket may have unread bytes. Cleared when a read drains it, and set again by epoll.
   private var canRead = true
   private var isProcessing = false
   private var mustProcessAgain = false
@@ -57,6 +58,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
   /// The deadline of the current phase. It is checked when the timer fires, so extending it needs no timer update.
   private(set) var deadline = Instant.distantFuture
   private var timerAt = Instant.distantFuture
+  /// When the first byte of the head that is being read arrived; zero until then.
   private var headBegan = Instant.zero
 
   init(_ stream: consuming ByteStream, from caller: DownstreamConnectionInfo, worker: Worker) {
@@ -96,7 +98,11 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
     // Drop an unread request after a reset, because the client may already have retried it elsewhere.
     if readiness.contains(.error), phase == .head { return close() }
     if readiness.contains(.readable) { canRead = true }
-    if readiness.contains(.hangup) { peer = .gone } else if readiness.contains(.peerClosed), !peerClosed { peer = .halfClosed }
+    if readiness.contains(.hangup) {
+      peer = .gone
+    } else if readiness.contains(.peerClosed), !peerClosed {
+      peer = .halfClosed
+    }
     if readiness.contains(.writable) { writeNow() }
     process()
   }
@@ -110,6 +116,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
     expire()
   }
 
+  /// Acts on the missed deadline of the current phase.
   private func expire() {
     switch phase {
     case .head where caller.mayBeOpaque: giveWayToDetection()
@@ -436,6 +443,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
     phase = .closed
     if let registration = registration.take() { worker.loop.deregister(registration, isClosing: true) }
     if isFlushDeferred { _ = output.flush(to: stream) }
+    // If only the close ends the body, an orderly close would make a truncated response look complete. So reset the connection.
     if writer.endsWithConnection, wasExchanging || !output.isEmpty { wasAborted = true }
     if wasAborted { stream.resetOnClose() }
     stream.close(orderly: !wasAborted)
@@ -585,7 +593,8 @@ extension HTTP1Downstream {
     case gone
   }
 
-  /// The client has ended during a request.
+  /// Handles the client's FIN or reset during a request. A client that has half-closed after a complete request may still wait
+  /// for the response, so it is probed, once. In all other cases the connection closes, as soon as the body's bytes are read.
   private func noticeClientEnd() {
     guard decoder.isComplete else {
       if !canRead { close() }
@@ -594,6 +603,7 @@ extension HTTP1Downstream {
     guard peer != .gone, let exchange, exchange.head.method != .connect else { return close() }
     guard peer == .halfClosed else { return }
     peer = .probed
+    // A client that half-closes on purpose does so right after its request, so give the response time to come before a probe.
     let waited = worker.loop.now - max(exchange.info.began, exchange.info.requestEnded)
     let delay = waited < ProxyLimits.promptHalfClose ? ProxyLimits.halfCloseProbeDelay : .zero
     worker.loop.schedule(after: delay) { [weak self, weak exchange, request = exchange.serial] in

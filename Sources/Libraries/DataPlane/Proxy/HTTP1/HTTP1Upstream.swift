@@ -46,6 +46,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
   private var idledFor = Duration.zero
   private var requestsCarried = 0
   let terms: UpstreamConnectionLimits
+  /// From this time on, the connection is not reused.
   private var endsBy: Instant
   let address: SocketAddress
   private(set) lazy var addressText: String = address.description
@@ -294,6 +295,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
       ended()
       return false
     case .failed:
+      // With TLS 1.3, the server's refusal of our certificate arrives after the handshake. The server has then read no request.
       if let refusal = stream.certificateRefusal, !hasReceived, requestsCarried == 1 {
         hasSent = false
         fail(.connect(ProxyError.ConnectFailure(refusal)))
@@ -304,6 +306,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
     }
   }
 
+  /// Handles the server's FIN, which completes a body that lasts until the close, and fails any other response.
   private func ended() {
     guard phase == .busy, var body = decoder else { return fail(.closed) }
     do throws(MessageError) {
@@ -402,6 +405,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
   private func fail(_ reason: UpstreamFailure.Reason) {
     let observer = observer.take()
     let isBusy = phase == .busy
+    // A reused connection that fails before any response was probably closed by the server while it lay idle.
     let isStale = isBusy && requestsCarried > 1 && !hasReceived
     if isStale { worker.upstreams.learnClose(key, after: idledFor) }
     close()

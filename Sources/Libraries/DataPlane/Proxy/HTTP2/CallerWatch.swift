@@ -24,10 +24,12 @@ final class CallerWatch: TimerHandler {
     heardAt = connection.heardAt
   }
 
+  /// Adopts the patience that the caller's node has announced, and sets TCP keepalive to match.
   func take(_ told: Patience) {
     patience = told
     let wanted = PeerKeepAlive(patience: told.present)
-    if exchange(&keepAlive, with: wanted) != wanted { wanted.apply(to: descriptor) }
+    let previous = exchange(&keepAlive, with: wanted)
+    if previous != wanted { wanted.apply(to: descriptor) }
   }
 
   /// Checks the connection from now on, for as long as it has streams.
@@ -36,13 +38,17 @@ final class CallerWatch: TimerHandler {
   func stop() { timer.cancel(on: worker.loop) }
 
   /// Takes the state of the caller's node from a new snapshot.
-  func followPeer() { if timer != .none, hasPeerChanged() { check() } }
+  func followPeer() {
+    guard timer != .none else { return }
+    let hasChanged = updatePeerState()
+    if hasChanged { check() }
+  }
 
   func timerFired(_ token: TimerToken) {
     guard token == timer else { return }
     timer = .none
     if !watch.isOfNode { watch.hosts = callerHosts }
-    _ = hasPeerChanged()
+    _ = updatePeerState()
     check()
   }
 
@@ -52,8 +58,12 @@ final class CallerWatch: TimerHandler {
     return call.snapshot.workloads[source].nodeAddresses
   }
 
-  private func hasPeerChanged() -> Bool {
-    if exchange(&heardAt, with: connection.heardAt) != heardAt { watch.hear(on: worker) }
+  /// Tells the watch of bytes that the caller has sent since the last update, and of the state of the caller's node.
+  /// Returns whether that state has changed.
+  private func updatePeerState() -> Bool {
+    let previouslyHeardAt = heardAt
+    heardAt = connection.heardAt
+    if heardAt != previouslyHeardAt { watch.hear(on: worker) }
     guard watch.follow(on: worker) else { return false }
     // A restarted host answers with a reset.
     if watch.reach == .reached { connection.ping() }

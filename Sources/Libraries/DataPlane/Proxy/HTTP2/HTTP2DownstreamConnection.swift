@@ -22,6 +22,7 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
   private(set) var heardAt: Instant
   /// Set for a connection from another node of this site.
   private var callerWatch: CallerWatch?
+  /// `callerWatch` has stopped for lack of requests, and the next request restarts it.
   private var isWatchResting: Bool = false
 
   init(from caller: DownstreamConnectionInfo, worker: Worker) {
@@ -190,6 +191,8 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
     manager.streamIdleTimeout ?? worker.state.options.stalledTimeout
   }
 
+  /// One timer serves two purposes. True while it is set for the connection's idle timeout, false while for the
+  /// streams' timeouts.
   private var isWatchingIdleConnection = true
 
   private func schedule(_ delay: Duration) {
@@ -198,6 +201,8 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
     timerAt = worker.loop.now + delay
   }
 
+  /// Ends the streams that have stood still for too long, or the connection if it is idle, and sets the timer
+  /// for the next deadline.
   func timerFired(_ token: TimerToken) {
     guard token == timer else { return }
     timer = .none
@@ -208,7 +213,9 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
       if request.isAnsweredEarly {
         next = min(next, ProxyLimits.lingerPause)
         if request.hasSwallowedEnough(at: now) { request.abort(.noError) }
-        if request.stream?.isSwallowing != false { continue }
+        // The stream timeout applies only while the response is still being sent.
+        let isStillSendingResponse: Bool = request.stream?.isSwallowing == false
+        guard isStillSendingResponse else { continue }
       }
       let rest = request.movedAt + streamLimit(of: request.exchange.manager) - now
       if rest <= .zero { giveUp(request) } else { next = min(next, rest) }

@@ -37,15 +37,17 @@ final class HTTP2Upstream: Upstream, TurnHandler {
 
   // Whether the response is paused because the client reads more slowly than it arrives.
   private var isPaused = false
+  /// The body bytes that have arrived during the pause. `hasEnded` and `trailers` hold back the response's end in the same way.
   private var held = BufferedBody()
   private var hasEnded = false
   private var trailers: HeaderBlock?
   /// A failure that waits until the client has taken the held bytes.
   private var heldFailure: UpstreamFailure?
 
+  /// A failure that `fail(soon:)` has put off until the end of the turn.
   private var failure: UpstreamFailure?
   private var meter = BulkMeter()
-  /// The number of requests that this object has carried, which reveals reuse during a callback.
+  /// Changes whenever this object is reserved or released, which reveals that a callback has ended the attempt.
   private var use: UInt64 = 0
 
   init(on connection: HTTP2UpstreamConnection) {
@@ -247,6 +249,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
       return
     }
     let originalUse = use
+    // A tunnel gets all held bytes now, however often it pauses.
     while isTunnel, isPaused, use == originalUse { resume() }
     guard use == originalUse else { return }
     var failure = UpstreamFailure(.reset, isSent: !end.isNotProcessed)
@@ -256,6 +259,7 @@ final class HTTP2Upstream: Upstream, TurnHandler {
     } else if end.isNotProcessed {
       failure.reason = .notProcessed
     }
+    // A failure to connect overrides all else. Any other end of the connection gives the reason only if the stream has none.
     if let connectionEnd {
       if case .connect = connectionEnd.reason {
         failure = UpstreamFailure(connectionEnd.reason, isSent: false)

@@ -28,8 +28,9 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   private var waitingForSettings: [HTTP2Upstream] = []
   private var hasSettings = false
   private var spare: [HTTP2Upstream] = []
-  private var active = 0
-  private var carried = 0
+  /// The streams that are reserved or open.
+  private var activeStreams = 0
+  private var requestsCarried = 0
   private var isRetired = false
   /// The observers that got data from the current read. Each flushes once after the whole read is processed.
   private var touched: [any UpstreamObserver] = []
@@ -108,7 +109,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     switch phase {
     case .connecting, .handshake:
       !isUnresponsive && waiting.count < min(session.availableStreams, terms.streamsMax, terms.requestsMax)
-    case .ready: !isRetired && !isUnresponsive && session.availableStreams > 0 && active < terms.streamsMax
+    case .ready: !isRetired && !isUnresponsive && session.availableStreams > 0 && activeStreams < terms.streamsMax
     case .closed: false
     }
   }
@@ -121,14 +122,14 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   func reserve(for observer: any UpstreamObserver) -> HTTP2Upstream {
     let request = spare.popLast() ?? HTTP2Upstream(on: self)
     request.reserve(for: observer)
-    active += 1
+    activeStreams += 1
     if phase != .ready { waiting.append(request) }
     return request
   }
 
   func streamOpened() {
-    carried += 1
-    if carried >= terms.requestsMax { retire() }
+    requestsCarried += 1
+    if requestsCarried >= terms.requestsMax { retire() }
     expectAnswer()
   }
 
@@ -150,9 +151,9 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   }
 
   func streamReleased(_ request: HTTP2Upstream) {
-    active -= 1
+    activeStreams -= 1
     if request.isEstablishedTunnel { tunnels -= 1 }
-    if active == 0 { idleSince = worker.loop.now }
+    if activeStreams == 0 { idleSince = worker.loop.now }
     if phase != .closed, spare.count < ProxyLimits.spareStreams { spare.append(request) }
   }
 
@@ -194,6 +195,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     var observers = exchange(&touched, with: [])
     for index in observers.indices { observers.lend(at: index) { $0.flushClient() } }
     observers.removeAll(keepingCapacity: true)
+    // Reuse the array's storage, unless a flush has touched further observers.
     if touched.isEmpty { touched = observers }
   }
 
@@ -303,7 +305,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
 
   private var retiresAt: Instant {
     guard !isRetired else { return .distantFuture }
-    let idleEnd = active == 0 ? idleSince + terms.idleTimeout : .distantFuture
+    let idleEnd = activeStreams == 0 ? idleSince + terms.idleTimeout : .distantFuture
     return min(idleEnd, terms.maxDuration.map { openedAt + $0 } ?? .distantFuture)
   }
 
@@ -374,10 +376,16 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     peerTimer = delay.map { worker.loop.schedule(after: $0, self) } ?? .none
   }
 
+  /// Checks whether the peer still answers. A lost connection fails its calls, and a silent one tells them, so
+  /// that they may move.
+  ///
+  /// Two states matter: `nodeReach` is what this node knows of the peer's whole node, and `verdict.reach` is
+  /// about this connection.
   private func checkPeer() {
-    guard phase != .closed, let reach = peer?.reach else { return }
-    guard active > 0 || !isReady else { return restWatch() }
-    let isAwaited = !isReady || active > tunnels || tunnelWroteAt >= silence.heardAt
+    guard phase != .closed, let nodeReach = peer?.reach else { return }
+    guard activeStreams > 0 || !isReady else { return restWatch() }
+    // An established tunnel waits for the peer only if it has written since the peer was last heard.
+    let isAwaited = !isReady || activeStreams > tunnels || tunnelWroteAt >= silence.heardAt
     let patience = patience
     let descriptor = carrier?.descriptor ?? stream.descriptor
     // An operator's `http2KeepAlive` decides by itself when the connection has failed.
@@ -387,20 +395,21 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     else { return }
     checkPeer(after: verdict.again)
     if verdict.sendsPing { ping() }
-    if isReady, reach == .reached, !verdict.isLate { tell(patience) }
+    if isReady, nodeReach == .reached, !verdict.isLate { tell(patience) }
     guard verdict.reach != .reached else { return }
     if verdict.reach == .lost, isReady { return giveUp(isSilent: true) }
-    if verdict.reach == .lost, reach == .lost { return failed(.connect(.timedOut)) }
-    let isBack = peer?.connection.awaitsProofOfReturn == true
-    let mayReconnect = reach == .reached && (isReady || isBack)
+    if verdict.reach == .lost, nodeReach == .lost { return failed(.connect(.timedOut)) }
+    let hasNodeReturned = peer?.connection.awaitsProofOfReturn == true
+    // If the node answers and this connection does not, a new connection may work.
+    let mayReconnect = nodeReach == .reached && (isReady || hasNodeReturned)
     if mayReconnect || verdict.sharesLoss { isUnresponsive = true }
-    if isReady || reach != .reached { hasMetSilence = true }
+    if isReady || nodeReach != .reached { hasMetSilence = true }
     // Only established tunnels wait for a lost node.
     if verdict.sharesLoss, terms.keepAlive == nil {
       let end = HTTP2UpstreamEnd(reason: .reset, lastReceived: silence.heardAt, isSilent: true)
       for request in requests { request.giveUpOnTunnel(end) }
     }
-    tellCalls(Silence(mayReconnect: mayReconnect, isUnexplained: reach == .reached && !isBack))
+    tellCalls(Silence(mayReconnect: mayReconnect, isUnexplained: nodeReach == .reached && !hasNodeReturned))
   }
 
   /// Stops watching the peer of an idle connection. After a silence it also resets the connection, so that abandoned requests in the

@@ -8,8 +8,9 @@ struct HTTP2UpstreamPool {
   /// Connections that take no more requests, but are still affected by changes of trust and of the paths to a site.
   private var retired: [ObjectIdentifier: HTTP2UpstreamConnection] = [:]
 
-  /// Picks a connection for a request, preferring a busy one to one still connecting. Clusters share the connections to a node,
-  /// so one still connecting takes only requests with the same `timeout`.
+  /// Picks a connection for a request: at best an established one without a bulk stream, then one with such a stream, and last
+  /// one that is still connecting. Clusters share the connections to a node, so one still connecting takes only requests with
+  /// the same connect `timeout`.
   func connection(for key: UpstreamKey, at now: Instant, within timeout: Duration? = nil) -> HTTP2UpstreamConnection? {
     guard let candidates = connections[key] else { return nil }
     var best: HTTP2UpstreamConnection?

@@ -26,8 +26,9 @@ struct SilenceWatch: Sendable {
   }
 
   private(set) var heardAt: Instant
-  /// The default PING settings towards another site, and the operator's `http2KeepAlive`.
-  private let usual: HTTP2KeepAlive?
+  /// The default PING settings towards another site; nil for any other peer.
+  private let sitePings: HTTP2KeepAlive?
+  /// The operator's `http2KeepAlive`.
   private let keepAlive: HTTP2KeepAlive?
   private var ping: Ping?
   /// Whether the connection's timer is already set to fire before the next PING is due.
@@ -36,7 +37,7 @@ struct SilenceWatch: Sendable {
   init(isToSite: Bool, keepAlive: HTTP2KeepAlive?, at now: Instant) {
     self.keepAlive = keepAlive
     heardAt = now
-    usual = isToSite ? HTTP2KeepAlive(interval: ProxyLimits.silenceOfSite, timeout: ProxyLimits.pingTimeOfSite) : nil
+    sitePings = isToSite ? HTTP2KeepAlive(interval: ProxyLimits.silenceOfSite, timeout: ProxyLimits.pingTimeOfSite) : nil
   }
 
   @inline(__always) mutating func hear(at now: Instant) {
@@ -46,8 +47,8 @@ struct SilenceWatch: Sendable {
 
   /// Whether a new request requires an immediate liveness check with `look`.
   @inline(__always) func needsLook(at now: Instant) -> Bool {
-    guard let usual, ping == nil else { return false }
-    return now - heardAt > usual.interval || (!isWatching && keepAlive == nil)
+    guard let sitePings, ping == nil else { return false }
+    return now - heardAt > sitePings.interval || (!isWatching && keepAlive == nil)
   }
 
   /// The PING that has had no answer in time.
@@ -60,22 +61,23 @@ struct SilenceWatch: Sendable {
   ///
   /// - Parameter isAwaited: whether a request is waiting for the peer.
   mutating func look(at now: Instant, for cause: Cause, isAwaited: Bool) -> (sendsPing: Bool, again: Duration?) {
-    let usesSitePings = isAwaited && usual != nil && keepAlive == nil
+    let usesSitePings = isAwaited && sitePings != nil && keepAlive == nil
     let silence = now - heardAt
     let hadPendingPing = ping != nil
-    if cause == .pathChange, isAwaited, let usual {
+    // A path change sets a new deadline even for a pending PING. Otherwise a PING is due after an interval of silence.
+    if cause == .pathChange, isAwaited, let sitePings {
       let sentAt = ping?.sentAt ?? now
-      let deadline = max(heardAt + usual.interval, sentAt) + ProxyLimits.pingTimeAfterPathChange
+      let deadline = max(heardAt + sitePings.interval, sentAt) + ProxyLimits.pingTimeAfterPathChange
       ping = Ping(sentAt: sentAt, deadline: deadline, isKeepAlive: false)
-    } else if !hadPendingPing, usesSitePings || cause == .request, let usual, silence >= usual.interval {
-      ping = Ping(sentAt: now, deadline: now + usual.timeout, isKeepAlive: false)
+    } else if !hadPendingPing, usesSitePings || cause == .request, let sitePings, silence >= sitePings.interval {
+      ping = Ping(sentAt: now, deadline: now + sitePings.timeout, isKeepAlive: false)
     } else if !hadPendingPing, let keepAlive, silence >= keepAlive.interval {
       ping = Ping(sentAt: now, deadline: now + keepAlive.timeout, isKeepAlive: true)
     }
     isWatching = usesSitePings && ping == nil
-    guard let ping else { return (false, (usesSitePings ? usual : keepAlive).map { $0.interval - silence }) }
+    guard let ping else { return (false, (usesSitePings ? sitePings : keepAlive).map { $0.interval - silence }) }
     // Check again early: the ACK may come well before the deadline, and the next PING must precede any path update.
-    guard usesSitePings, let usual else { return (!hadPendingPing, ping.deadline - now) }
-    return (!hadPendingPing, min(ping.deadline - now, usual.interval))
+    guard usesSitePings, let sitePings else { return (!hadPendingPing, ping.deadline - now) }
+    return (!hadPendingPing, min(ping.deadline - now, sitePings.interval))
   }
 }

@@ -38,6 +38,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     caller = DownstreamConnectionInfo(peer, connectedTo: local, isTLS: false, on: port)
   }
 
+  /// The gateway servers of this port; nil for any other kind of port.
   private var servers: GatewayPort? {
     guard case .gateway(let number, let bind) = port.listener.kind else { return nil }
     return state.tls.gateways[GatewayBinding(port: number, bind: bind)]
@@ -81,13 +82,14 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
 
   private func readProxyHeader() {
     guard let descriptor = socket?.descriptor else { return }
-    var found = 0
+    // A byte count, or a negated `errno`.
+    var peekResult = 0
     let bytes = [UInt8](unsafeUninitializedCapacity: ProxyProtocol.headerBytesMax) { buffer, count in
-      found = cl_peek(descriptor, buffer.baseAddress, buffer.count)
-      count = max(0, found)
+      peekResult = cl_peek(descriptor, buffer.baseAddress, buffer.count)
+      count = max(0, peekResult)
     }
-    guard found > 0 else {
-      if found == -Int(EAGAIN) { return }
+    guard peekResult > 0 else {
+      if peekResult == -Int(EAGAIN) { return }
       // On the mesh port, a connection that closes without data is another node's reachability probe, not an error.
       if port.isMeshInbound { return close() }
       return fail("the client ended before its PROXY header")
@@ -152,7 +154,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     case .forward(_, let host, let number): forward(host, number)
     case .outbound: serveHTTP()
     case .captured, .capturedInbound, .names, .udpGateway: close()
-    case .sidecar: serveOwn()
+    case .sidecar: serveSidecarListener()
     case .gateway:
       guard let servers else { return close() }
       if !servers.isTLS { return servePlain(servers) }
@@ -171,8 +173,8 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     serve(TCPRouter.route(routes, address: address, random: &worker.random), serverName: nil)
   }
 
-  /// Serves a connection on a listener that a Sidecar defines.
-  private func serveOwn() {
+  /// Serves a connection on a listener that a Sidecar defines. If the listener has TLS, this runs again after the handshake.
+  private func serveSidecarListener() {
     guard let own = port.own else { return close() }
     switch own.role {
     case .proxy, .http: serveHTTP()
@@ -183,7 +185,8 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
         worker.refusals.count(.mutualTLSRequired, "closed at port \(own.port)", from: caller, in: state)
         return fail("a PeerAuthentication demands mutual TLS on port \(own.port)")
       }
-      if tls != nil, stream == nil {
+      let needsHandshake: Bool = tls != nil && stream == nil
+      if needsHandshake {
         return beginTLS(
           state.tls.gatewayContexts.workloads[port.listener.kind], missing: "the Sidecar's `tls` has no certificate")
       }
@@ -260,7 +263,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     }
   }
 
-  /// Counts a failed handshake. For the mesh port, the caller's node counts it instead.
+  /// Counts a gateway's handshake, as a success if `cause` is nil. For the mesh port, the caller's node counts it instead.
   private func countHandshake(failedBy cause: CallCause?) {
     guard port.isGateway, state.snapshot.localWorkloads.indices.contains(port.localWorkload) else { return }
     let hop = Hop(
@@ -277,6 +280,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
 
   // MARK: Destination
 
+  /// Notes what the handshake has proved about the client, and hands the connection to the handler for its kind of port.
   private func serveTLS() {
     guard port.isMeshInbound || stream?.tls?.isPeerForeign != true else {
       return fail("other trust domains may call exported services only")
@@ -286,9 +290,10 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
       secured.tls = stream?.tls
       secured.certificate = stream?.clientCertificate
       caller = secured
-      return serveOwn()
+      return serveSidecarListener()
     }
     guard case .gateway = port.listener.kind else { return serveMesh() }
+    // An ACME challenge (TLS-ALPN-01) is complete with the handshake.
     if state.challenges?.isOwn(stream?.tlsContext) == true { return close() }
     guard let context = stream?.tlsContext, let index = state.tls.listenerByContext[ObjectIdentifier(context)],
       state.snapshot.gateways.indices.contains(index)
@@ -310,6 +315,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     serveHTTP()
   }
 
+  /// Serves a connection to the mesh port, whose peer must have shown a workload's identity.
   private func serveMesh() {
     guard var peer = stream?.meshPeer else { return fail("the peer showed no workload's identity") }
     if let siteDomain, !peer.isForeign || !peer.identity.trustDomain.utf8.elementsEqual(siteDomain) {
@@ -323,7 +329,8 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     // The kernel's timeout also ends a connection whose TCP window stays closed. So use it only with HTTP/2, where a slow reader
     // does not close that window.
     if stream?.applicationProtocol == "h2", let descriptor = stream?.descriptor { PeerKeepAlive.usual.apply(to: descriptor) }
-    let isOpaque: Bool = (chosenEndpoint != nil && siteDomain == nil) || stream?.applicationProtocol == MeshProtocol.tcp
+    let isFromPassthroughGateway: Bool = chosenEndpoint != nil && siteDomain == nil
+    let isOpaque: Bool = isFromPassthroughGateway || stream?.applicationProtocol == MeshProtocol.tcp
     guard isOpaque else { return serveHTTP() }
     if peer.isForeign, let refusal = ForeignAdmission.refusal(of: caller, in: worker.state) { return fail(refusal.words) }
     guard let target = state.inboundTarget(serverName: peer.serverName) else { return close() }

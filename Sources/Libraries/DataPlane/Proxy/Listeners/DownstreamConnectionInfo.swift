@@ -144,11 +144,11 @@ extension DownstreamConnectionInfo {
     }
     let host = head.headers.copy(head.host)
     let (place, names) = state.snapshot.gateways.lend(at: gateway) { ($0.place, $0.serverNames) }
-    let own = names.filter { $0.admits(host) }.min(by: ServerNamePattern.isMoreSpecific)
+    let bestOwnMatch = names.filter { $0.admits(host) }.min(by: ServerNamePattern.isMoreSpecific)
     let owner = state.snapshot.gateways.firstIndexWithoutCopies { other in
       other.place == place && other.server != server
         && other.serverNames.contains { name in
-          name.admits(host) && own.map { ServerNamePattern.isMoreSpecific(name, $0) } ?? true
+          name.admits(host) && bestOwnMatch.map { ServerNamePattern.isMoreSpecific(name, $0) } ?? true
         }
     }
     cache.lastHost = (state.generation, host, owner != nil)
@@ -171,11 +171,13 @@ extension DownstreamConnectionInfo {
     let pinned = cluster.endpoints.first { $0.key == pinnedEndpoint }
     let container = pinned.flatMap { IPAddress($0.address) }.flatMap(PrivateNetworks.at)?.container
     let called = localAddress.ip?.unmapped ?? .any
-    let isFormer = container?.formerAddresses.contains(called) == true
-    guard isRequest, source.map({ snapshot.localWorkloads[$0].ownService }) != index else {
-      return !isFormer || container?.own.contains(called) == true
-    }
-    if pinned?.health != .healthy, isFormer || pinned?.health != .unhealthy { pinnedEndpoint = nil }
+    let isFormerAddress = container?.formerAddresses.contains(called) == true
+    let needsExactContainer: Bool = !isRequest || source.map({ snapshot.localWorkloads[$0].ownService }) == index
+    if needsExactContainer { return !isFormerAddress || container?.own.contains(called) == true }
+    // A request stays with a healthy container, and with an unhealthy one that it has called at its present address.
+    // Any other request loses its pin, so that the load balancer picks an endpoint of the service.
+    let keepsPin: Bool = pinned?.health == .healthy || (!isFormerAddress && pinned?.health == .unhealthy)
+    if !keepsPin { pinnedEndpoint = nil }
     return true
   }
 

@@ -15,7 +15,9 @@ public final class ForeignPorts: Sendable {
     var taken: [SocketAddress: Instant] = [:]
     /// The same for UDP, which is not remembered over a restart.
     var takenUDP: [SocketAddress: Instant] = [:]
+    /// The taken addresses that `report` last heard.
     var reported: Set<SocketAddress> = []
+    /// The addresses of the configured listeners at the last `settle`.
     var wanted: Set<SocketAddress> = []
     /// When this node closed a listener, by port.
     var closed: [UInt16: Instant] = [:]

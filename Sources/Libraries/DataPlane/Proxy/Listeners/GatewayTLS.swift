@@ -71,7 +71,8 @@ struct GatewayContexts: Sendable {
     var contexts: [TLSContext?]
     var context: TLSContext?
 
-    func chooses(among others: [(pattern: ServerNamePattern, context: TLSContext?)]) -> Bool {
+    /// Whether this chooser was made for exactly these patterns and contexts, and so can be kept.
+    func isMade(for others: [(pattern: ServerNamePattern, context: TLSContext?)]) -> Bool {
       patterns == others.map(\.pattern) && zip(contexts, others).allSatisfy { $0 === $1.context }
     }
   }
@@ -96,10 +97,10 @@ struct GatewayContexts: Sendable {
     addWorkloads(snapshot, own: workloads, after: old)
     for (place, servers) in terminating where servers.contains(where: { $0.context != nil }) {
       let sorted = Self.sorted(servers, snapshot)
-      let known = old?.choosers[place].flatMap { $0.chooses(among: sorted) ? $0 : nil }
+      let unchangedChooser = old?.choosers[place].flatMap { $0.isMade(for: sorted) ? $0 : nil }
       let keys = old?.ticketKeys[place] ?? TicketKeys()
       ticketKeys[place] = keys
-      choosers[place] = known ?? Self.chooser(sorted, keys)
+      choosers[place] = unchangedChooser ?? Self.chooser(sorted, keys)
       ports[place]?.context = choosers[place]?.context
     }
   }
@@ -119,6 +120,9 @@ struct GatewayContexts: Sendable {
     }
   }
 
+  /// A server's TLS context: the old one if nothing in its key has changed, or else a new one. Nil if it cannot be made.
+  ///
+  /// - Parameter own: the identity of the workload that runs the server.
   private mutating func context(
     _ tls: ServerTLS, _ server: String, at place: GatewayBinding? = nil, _ protocols: [String],
     _ own: ProxyIdentities.Workload?,

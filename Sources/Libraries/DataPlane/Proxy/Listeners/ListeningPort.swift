@@ -157,14 +157,14 @@ final class ListeningPort: EventHandler, TimerHandler {
     let descriptor = client.release()
     let listener = listener
     let balance = balance
-    let home = LoopBound((self, worker), on: worker.loop)
+    let home = LoopBound((port: self, worker: worker), on: worker.loop)
     other.loop.post {
       balance.ended(on: chosen)
       let client = Socket(adopting: descriptor)
       if let port = other.value.listeners[listener] { return other.value.accepted(client, from: peer, on: port) }
       // The chosen worker does not have this port open, so return the connection to the worker that accepted it.
       let descriptor = client.release()
-      home.loop.post { home.value.1.accepted(Socket(adopting: descriptor), from: peer, on: home.value.0) }
+      home.loop.post { home.value.worker.accepted(Socket(adopting: descriptor), from: peer, on: home.value.port) }
     }
   }
 

@@ -11,6 +11,8 @@ public struct WorkerCalls: Sendable {
   /// The metrics snapshot that supplies the labels for the source and destination pairs in the `CallLedger`.
   public let reading: MetricsReading
 
+  /// Counts the calls that still wait for an answer, so that a hanging service shows. Then takes the ledger,
+  /// and leaves an empty one.
   init(takenFrom worker: Worker) {
     for exchange in UnansweredRequests.waiting(at: worker) { RequestEntry(exchange: exchange).countWait() }
     for case let tcp as TCPForwarding in worker.connections.all {
@@ -35,6 +37,9 @@ struct RequestEntry {
     }
   }
 
+  /// Counts the request under its URL path if `FailingPaths` watches that path. It also tells `FailingPaths` of
+  /// a failure that the path may explain: an application's error, a client that gave up after a long wait, or a
+  /// rejection of a path that seems lost.
   @inline(never) private func countByPath(_ flow: FlowID, _ result: CallResult, nanoseconds: UInt64) {
     let bytes = exchange.head.headers.bytes
     let hasWaited = Double(nanoseconds) / 1_000_000 >= CallOutcome.abandonedAfterMilliseconds
@@ -79,6 +84,7 @@ struct RequestEntry {
     count(sourceFlow, result, nanoseconds: exchange.now.nanoseconds &- exchange.attempt.began.nanoseconds)
   }
 
+  /// Counts a request that has no answer yet, with the time that it has waited so far.
   fileprivate func countWait() {
     guard !exchange.lease.isWaiting else { return }
     let time = exchange.now.nanoseconds &- exchange.info.began.nanoseconds
@@ -95,6 +101,7 @@ struct RequestEntry {
 
   private var sourceFlow: FlowID { exchange.worker.telemetry.flow(exchange.sourceHop, exchange.state) }
 
+  /// A cheap hash of the endpoint and the route. The ledger calls `way(path:)` only for a key that is new to it.
   @inline(__always) private var wayKey: UInt64 {
     let route = exchange.routing.plan.route.map { $0.port << 36 ^ $0.virtualHost << 16 ^ $0.route } ?? -1
     return (exchange.lease.endpoint?.key ?? 0) &* 0x9E37_79B9_7F4A_7C15 &+ UInt64(truncatingIfNeeded: route)
@@ -116,9 +123,9 @@ struct ConnectionEntry {
   func count(_ kind: CallResult.Kind) {
     var result =
       kind == .connectionOpened ? CallResult(kind) : CallResult(kind, flags: forwarding.flags, cause: forwarding.cause)
-    if result.isOpaque, result.cause == nil, forwarding.bytesFromServer > 0, !forwarding.isAwaitingAnswer,
-      result.answer == .success
-    {
+    // A connection has no status, so 200 marks one whose server has answered without any failure.
+    let hasServerAnswered: Bool = forwarding.bytesFromServer > 0 && !forwarding.isAwaitingAnswer
+    if result.isOpaque, result.cause == nil, hasServerAnswered, result.answer == .success {
       result.status = 200
     }
     let time = kind == .roundTrip ? forwarding.answerWait.length(at: forwarding.now) : 0

@@ -28,20 +28,20 @@ struct CallRecorder {
     note(entrance, from: source, isRefused: isRefused, [], method: 0..<0, path: 0..<0, host: 0..<0)
   }
 
-  /// The call record, with open connections that lack an identity counted as made now. They are still current, even if the caller
-  /// has since joined the mesh.
+  /// A copy of the call record, in which each open TCP connection from a caller without an identity is dated now. A connection
+  /// is recorded only once, so a long-lived one would otherwise look like a call of the past.
   var withOpenConnections: CallRecord {
     var record = worker.telemetry.calls
     guard worker.state.options.recordsCalls else { return record }
-    let none: [UInt8] = []
+    let noBytes: [UInt8] = []
     for case let forwarding as TCPForwarding in worker.connections.all where !forwarding.carriesHTTP {
       guard forwarding.phase == .relaying, let inbound = forwarding.inboundAdmission, let hop = forwarding.workloadHop,
         !hop.isSecure
       else { continue }
       let entrance = CallRecord.Entrance(worker.telemetry.flow(hop, forwarding.state), port: inbound.target.port, .tcp)
       record.note(
-        entrance, from: forwarding.caller.plainSource, isRefused: false, isNew: false, at: worker.loop.now, method: none.span,
-        path: none.span, host: none.span)
+        entrance, from: forwarding.caller.plainSource, isRefused: false, isNew: false, at: worker.loop.now,
+        method: noBytes.span, path: noBytes.span, host: noBytes.span)
     }
     return record
   }
@@ -70,14 +70,15 @@ extension MeshSnapshot {
 }
 
 extension CallReport {
-  /// Merges the records of all workers, and that of the node's previous process.
+  /// Merges the records of all workers, and that of the node's previous process. The report is bounded: calls beyond the limit
+  /// count as missed, and once the limit on source addresses is reached, further calls are listed without theirs.
   init(
     of workers: [(calls: CallRecord, flows: [FlowLabels])], after earlier: CallReport, now: Instant, milliseconds: UInt64,
     _ serving: ServingState?
   ) {
     let reports = workers.map { worker in
-      worker.calls.report(worker.flows, now: now, milliseconds: milliseconds) {
-        "\(IPAddress.v6(high: $0.x, low: $0.y).unmapped)"
+      worker.calls.report(worker.flows, now: now, milliseconds: milliseconds) { sourceAddress in
+        "\(IPAddress.v6(high: sourceAddress.x, low: sourceAddress.y).unmapped)"
       }
     }
     var all = RecordedCall.merged(reports.flatMap(\.calls))
@@ -87,13 +88,13 @@ extension CallReport {
     let isOff = serving?.options.recordsCalls == false
     if !isOff, !earlier.calls.isEmpty { all = RecordedCall.merged(all + earlier.calls) }
     var shown = Array(all.prefix(TelemetryLimits.reportedCallsMax))
-    var room = TelemetryLimits.reportedSourcesMax
+    var sourcesLeft = TelemetryLimits.reportedSourcesMax
     for index in shown.indices {
-      room -= shown[index].sources?.count ?? 0
-      if room < 0 { shown[index].sources = nil }
+      sourcesLeft -= shown[index].sources?.count ?? 0
+      if sourcesLeft < 0 { shown[index].sources = nil }
     }
-    let rest = all.dropFirst(shown.count).reduce(0) { $0 &+ $1.count }
-    self.init(
-      since: earlier.since, calls: shown, missed: reports.reduce(rest &+ earlier.missed) { $0 &+ $1.missed }, isOff: isOff)
+    let unlistedCalls = all.dropFirst(shown.count).reduce(0) { $0 &+ $1.count }
+    let missedCalls = reports.reduce(unlistedCalls &+ earlier.missed) { $0 &+ $1.missed }
+    self.init(since: earlier.since, calls: shown, missed: missedCalls, isOff: isOff)
   }
 }

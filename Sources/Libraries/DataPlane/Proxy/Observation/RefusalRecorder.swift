@@ -42,11 +42,12 @@ struct RefusalRecorder {
       ends.source.map(snapshot.party(ofWorkload:)) ?? ends.downstream.map { state.foreign?.party(of: $0) ?? Self.party($0) }
       ?? .unknown
     if let target = ends.target {
-      let own = target.isNew ? worker.state.snapshot : snapshot
-      return (caller, own.party(ofLocal: target.localWorkload, service: target.service))
+      let targetSnapshot = target.isNew ? worker.state.snapshot : snapshot
+      return (caller, targetSnapshot.party(ofLocal: target.localWorkload, service: target.service))
     }
     if let service = ends.service { return (caller, snapshot.party(ofService: service)) }
-    // A gateway's clients, and the hosts that they request, are unbounded, so they are not counted individually.
+    // A gateway's clients, and the hosts that they request, are unbounded, so they are not counted individually. Here `caller`
+    // is the gateway, which is counted as the service that an unknown client has called.
     if ends.downstream?.port.isGateway == true { return (.unknown, caller) }
     return (caller, ends.host.isEmpty ? .unknown : RefusedCall.Party(name: Self.cut(ends.host)))
   }

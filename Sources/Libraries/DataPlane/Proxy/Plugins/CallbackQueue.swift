@@ -8,6 +8,7 @@ final class CallbackQueue: TurnHandler {
   let label: CrashLabel
   /// A job has begun and not ended.
   private(set) var isBusy = false
+  /// The job that `work` runs before the waiting ones, unless `event` is set.
   private var first: (() -> Void)?
   /// A stream event to run first. Storing it here avoids allocating a closure for the job.
   private var event: (kind: StreamFilter.Event, filter: StreamFilter)?

@@ -5,6 +5,7 @@ import Primitives
 /// Runs a worker's plug-in VMs on separate stacks, so that a long-running one can be suspended and resumed.
 final class Fibers: TimerHandler {
   private final class Fiber {
+    /// The queue that the fiber works for; nil once that work is done.
     var queue: CallbackQueue?
     var label: CrashLabel?
     private(set) var handle: OpaquePointer?
@@ -44,6 +45,7 @@ final class Fibers: TimerHandler {
   /// Suspends the running fiber, so that the worker can serve other work.
   func pause() { if let running { cl_fiber_suspend(running) } }
 
+  /// Runs the fiber until it finishes or pauses. A finished fiber is kept for reuse, and a paused one waits for the timer.
   private func enter(_ fiber: Fiber) {
     guard let handle = fiber.handle else { return }
     let outer = exchange(&running, with: handle)

@@ -28,6 +28,7 @@ final class FilterCall: ClusterCallObserver {
   private var response = Response()
   /// Why the call has failed, where the upstream is the cause.
   private(set) var error: ProxyError?
+  /// Splits the response into messages; nil unless the call is gRPC.
   private var messages: GRPCMessages?
   private var unsent: [UInt8] = []
   let isStream: Bool
@@ -89,13 +90,13 @@ final class FilterCall: ClusterCallObserver {
       head, body: body, requestMessages: terms.isGRPC ? 1 : 0, to: cluster, from: source, terms, instance.worker, for: self)
     guard let call else { return nil }
     instance.calls[ObjectIdentifier(self)] = self
-    charge(body.count + head.receivedBytes)
+    setCharge(to: body.count + head.receivedBytes)
     instance.worker.filters.later { call.begin() }
   }
 
-  private func charge(_ bytes: Int) {
-    charged += bytes
-    instance.callBytes += bytes
+  private func setCharge(to bytes: Int) {
+    instance.callBytes += bytes - charged
+    charged = bytes
   }
 
   private static func timeout(_ milliseconds: UInt32) -> Duration {
@@ -112,7 +113,7 @@ final class FilterCall: ClusterCallObserver {
     guard let call, !isHalfClosed, instance.callBytes + message.count <= FilterLimits.callBytes else { return false }
     if unsent.isEmpty { instance.worker.filters.later { [self] in flush() } }
     unsent += GRPCMessages.framed(message)
-    charge(unsent.count + call.pendingOutput - charged)
+    setCharge(to: unsent.count + call.pendingOutput)
     return true
   }
 
@@ -124,7 +125,7 @@ final class FilterCall: ClusterCallObserver {
   private func flush() {
     guard isOpen else { return }
     if !unsent.isEmpty { call?.write(exchange(&unsent, with: [])) }
-    charge((call?.pendingOutput ?? 0) - charged)
+    setCharge(to: call?.pendingOutput ?? 0)
     if isHalfClosed { call?.finishRequest() }
   }
 
@@ -138,11 +139,12 @@ final class FilterCall: ClusterCallObserver {
     guard let ended = call.take() else { return }
     instance.worker.filters.later { [self] in
       ended.cancel()
-      charge(-charged)
+      setCharge(to: 0)
       instance.calls[ObjectIdentifier(self)] = nil
     }
   }
 
+  /// Queues an event for the handler. Its `bytes` count against the filter's budget until it is delivered.
   private func tell(_ event: Event, bytes: Int = 0) {
     instance.callBytes += bytes
     let job = { [self] in
@@ -161,7 +163,8 @@ final class FilterCall: ClusterCallObserver {
 
   func callOpened() {
     // A stream is not retried, because a second attempt would lack the messages already sent.
-    if exchange(&isOpen, with: true) { end(nil) } else { instance.worker.filters.later { [self] in flush() } }
+    let isSecondAttempt = exchange(&isOpen, with: true)
+    if isSecondAttempt { end(nil) } else { instance.worker.filters.later { [self] in flush() } }
   }
 
   func callResponded(_ head: borrowing ResponseHead) {

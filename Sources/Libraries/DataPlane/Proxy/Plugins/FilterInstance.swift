@@ -103,6 +103,8 @@ final class FilterInstance {
     }
   }
 
+  /// Starts a VM for the current definition. While a plug-in's module is still being fetched, the instance stays outdated, so
+  /// the next `update` tries again. An external processor needs no VM.
   private func start() {
     startedAt = worker.loop.now
     if let reason = definition.withholding { return enter(.failed(reason, reloadsAt: .distantFuture)) }
@@ -121,6 +123,7 @@ final class FilterInstance {
     let queue = CallbackQueue(worker.filters.fibers, label: crashLabel)
     enter(.starting(queue))
     queue.run { [self] in
+      // A start may take many time slices, during which another definition may replace this one.
       var isWanted: Bool { if case .starting(let current) = state { current === queue } else { false } }
       do {
         let machine = try make(queue)

@@ -67,7 +67,10 @@ final class FilterStore: Sendable {
     try contents.withLock { contents in
       let old = contents.data[key]
       if let old, expected != 0, expected != old.version { throw WasmStatus.casMismatch }
-      try contents.reserve(value.count + (old.map { -$0.value.count } ?? key.count + FilterLimits.entryOverheadBytes))
+      let growth: Int =
+        if let old { value.count - old.value.count } else { value.count + key.count + FilterLimits.entryOverheadBytes }
+      try contents.reserve(growth)
+      // Versions skip 0 when they wrap around.
       contents.data[key] = (value, max(1, (old?.version ?? 0) &+ 1))
     }
   }

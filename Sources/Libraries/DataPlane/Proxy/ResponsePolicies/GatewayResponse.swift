@@ -73,10 +73,12 @@ final class GatewayResponse: TimerHandler {
     else { return nil }
     let values = ExchangeValues(exchange: exchange, response: response.headers, readers: .client)
     let headers: HeaderOperations = page.headers.filled(in: exchange, response: response.headers)
-    var sent: ResponseHead = response
-    page.announce(length: 1, in: &sent)
-    headers.apply(to: &sent.headers)
-    let text: [UInt8] = page.text(with: values, sentAs: String(decoding: sent.headers.joined(.contentType), as: UTF8.self))
+    // The page's escaping depends on the final content type, and the head on the page's length. So make a draft
+    // of the head first.
+    var draft: ResponseHead = response
+    page.announce(length: 1, in: &draft)
+    headers.apply(to: &draft.headers)
+    let text: [UInt8] = page.text(with: values, sentAs: String(decoding: draft.headers.joined(.contentType), as: UTF8.self))
     page.announce(length: text.count, in: &response)
     headers.apply(to: &response.headers)
     exchange.worker.policyCounts.responses.count(rule)
@@ -95,8 +97,9 @@ final class GatewayResponse: TimerHandler {
       let rule = rule(for: response, isLocal: isLocal || isAnsweredByMesh),
       case .redirect(let name, let port, let path, let status) = rule.action
     else { return false }
-    let asked = name == nil ? next.port : nil
-    let authority = (name.map { Array($0.utf8) } ?? host) + ((port ?? asked).map { Array(":\($0)".utf8) } ?? [])
+    // The client's port is kept only if the redirect keeps its host.
+    let keptPort = name == nil ? next.port : nil
+    let authority = (name.map { Array($0.utf8) } ?? host) + ((port ?? keptPort).map { Array(":\($0)".utf8) } ?? [])
     var target = path.map { Array($0.utf8) } ?? next.headers.copy(next.path)
     if let query = next.query, !target.contains(UInt8(ascii: "?")) { target += [UInt8(ascii: "?")] + next.headers.copy(query) }
     let options = exchange.state.requestOptions(at: exchange.caller.port, by: exchange.manager)
@@ -117,6 +120,8 @@ final class GatewayResponse: TimerHandler {
     "if-modified-since", "if-unmodified-since",
   ].compactMap { HeaderName($0) }
 
+  /// Drops the replaced response's upstream. Then it starts the redirected request, or else ends the response,
+  /// which sends the page.
   func timerFired(_ token: TimerToken) {
     let exchange = exchange
     let client = exchange.client

@@ -132,9 +132,8 @@ struct TLSMaterial: Sendable {
       stamps[tls] = files
       for content in TLSContent.allCases {
         let key = Origination(tls: tls, content: content)
-        originations[key] =
-          old?.stamps[tls] == files && old?.defaults == defaults
-          ? old?.originations[key] : Self.origination(tls, protocols: content.protocols, defaults)
+        let isUnchanged: Bool = old?.stamps[tls] == files && old?.defaults == defaults
+        originations[key] = isUnchanged ? old?.originations[key] : Self.origination(tls, protocols: content.protocols, defaults)
       }
     }
     self.originations = originations

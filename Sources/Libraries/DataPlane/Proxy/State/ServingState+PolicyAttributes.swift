@@ -34,14 +34,14 @@ extension ServingState {
     _ request: InboundRequest?, from caller: DownstreamConnectionInfo?, _ source: Int?,
     to place: (address: [UInt8], port: UInt16), _ claims: VerifiedClaims? = nil, by manager: ConnectionManager? = nil
   ) -> InboundCall<InboundRequest> {
-    let near = source.map { localPeers[$0] }
+    let localCaller = source.map { localPeers[$0] }
     // Ignore the addresses of a caller from another site: the peer is a border node, and forwarded ones are not local.
     let isForeign: Bool = caller?.peer?.isForeign == true
-    let address = isForeign ? [] : near.map(\.address) ?? caller?.ipBytes ?? []
+    let address = isForeign ? [] : localCaller.map(\.address) ?? caller?.ipBytes ?? []
     return InboundCall(
       request,
       PolicyAttributes(
-        peer: caller?.identity ?? near?.identity, sourceAddress: address,
+        peer: caller?.identity ?? localCaller?.identity, sourceAddress: address,
         remoteAddress: isForeign
           ? [] : forwardedClient(request, by: manager ?? caller.map(self.manager(of:)) ?? usualManager) ?? address,
         destinationAddress: place.address,

@@ -88,11 +88,11 @@ final class ServingState: Sendable {
     loads = LoadTable(state.snapshot.clusters, after: old?.loads, changed: changed, now: now)
     upstreamTLS = Self.upstreamTLS(state.snapshot, after: old, changed: changed)
     applicationLimits = ApplicationLimits.of(state.snapshot.inbound, after: old?.applicationLimits ?? [])
-    let before = state.snapshot.localWorkloads.map { local in
+    let indicesInOldState = state.snapshot.localWorkloads.map { local in
       state.snapshot.workloads.indices.contains(local.workload)
         ? old?.localWorkload(key: state.snapshot.workloads[local.workload].key) : nil
     }
-    activity = before.map { $0.flatMap { old?.activity[$0] } ?? WorkloadActivity() }
+    activity = indicesInOldState.map { $0.flatMap { old?.activity[$0] } ?? WorkloadActivity() }
     let keys = TokenKeys(for: state.snapshot.tokenRules, fetched: state.keySets, after: old?.tokenKeys)
     tokenKeys = keys
     policies = state.snapshot.localWorkloads.map { InboundPolicies($0, keys) }
@@ -147,6 +147,7 @@ final class ServingState: Sendable {
     workloadAddresses = Lazy { [snapshot = state.snapshot] in WorkloadAddresses.onThisHost(snapshot) }
     clientAddresses = ClientAddresses(state.snapshot, transparent: state.transparentWorkloads)
     otherPorts = OtherPortListeners(state.snapshot, owners: state.socketOwners)
+    // Count down from -2, since -1 is `UpstreamKey`'s source for applications.
     outsideSource = old.map { $0.outsideSource &- (targets.isWithin($0.inboundTargets) ? 0 : 1) } ?? -2
     fence = LocalEndpointFence(state.snapshot, state.confinement)
     tls = TLSMaterial(
@@ -154,6 +155,7 @@ final class ServingState: Sendable {
     localByWorkload = byWorkload
   }
 
+  /// The settings of all clusters that originate TLS. The old set is kept if no changed or removed cluster does so, or did.
   private static func upstreamTLS(
     _ snapshot: MeshSnapshot, after old: ServingState?, changed: [ClusterIndex]?
   ) -> Set<UpstreamTLS> {

@@ -33,6 +33,8 @@ struct ConnectRequest {
     forwarding.open()
   }
 
+  /// Where the tunnel leads: to a workload of this node if it came by the mesh port, and otherwise by the caller's routes.
+  /// Nil after the request has been refused.
   private func tunnelRouteInput() -> TCPRouteInput? {
     let host = Array(exchange.head.headers.bytes[exchange.head.host])
     guard exchange.head.form == .authority, let port = exchange.head.port, !host.isEmpty else {
@@ -44,6 +46,8 @@ struct ConnectRequest {
     let authority = Array(exchange.head.headers.bytes[exchange.head.authority])
     if exchange.caller.port.isMeshInbound {
       // Without a server name, the authority chooses the workload (HBONE as ztunnel speaks it).
+      // The outer optional is nil without a server name. The inner one is nil if the named workload lacks the
+      // port, which is final.
       let named = exchange.peers.inbound.map { asked -> InboundTarget? in
         // A caller from another site knows no local addresses, and is authorized only for the port that it connected for.
         if exchange.caller.peer?.isForeign == true { return asked.port == port ? asked : nil }

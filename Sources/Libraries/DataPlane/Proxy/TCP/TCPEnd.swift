@@ -174,6 +174,7 @@ final class SocketEnd: TCPEnd, EventHandler {
   private func receive(into buffer: UnsafeMutableRawBufferPointer) -> IOResult {
     let result = stream.read(into: buffer)
     switch result {
+    // A plain socket is empty after a short read. TLS keeps track of that itself.
     case .bytes(let count): canRead = readsUntilBlocked || !(stream.tls?.hasDrainedSocket ?? (count < buffer.count))
     case .wouldBlock: canRead = buffer.isEmpty
     case .endOfStream, .failed: break

@@ -49,6 +49,7 @@ extension TCPForwarding: ConnectionSubject {
     return original
   }
 
+  /// Runs the egress policies, unless they have already admitted this address. False if they refuse or pause the connection.
   private func admitToEgress() -> Bool {
     guard state.egressPolicies != nil, let address = egressAddress else { return true }
     if let egress, egress.hasPassed, egress.leads(to: address.host, address.port) { return true }
@@ -106,7 +107,9 @@ extension TCPForwarding: ConnectionSubject {
   /// Connects once the workload has admitted the connection.
   func connectToApplication() {
     guard let inboundAdmission else { return }
-    if cluster == nil || endpoint?.isLocal == true {
+    // Otherwise the connection came by an address outside the mesh that belongs to the application (see `pass(into:by:to:)`).
+    let isRoutedToWorkload: Bool = cluster == nil || endpoint?.isLocal == true
+    if isRoutedToWorkload {
       var place = EndpointAddress(inboundAdmission, for: caller, in: state)
       if let clusterIndex {
         place.originateTLS(ifAskedBy: clusterIndex, source: routeInput.sourceLocal, at: inboundAdmission.target, state)

@@ -125,6 +125,7 @@ extension TCPForwarding {
     case .complete(let hello):
       routeInput.request.serverName = hello.serverName
       guard rules.contains(where: { $0.pattern.admits(hello.serverName) }), plan != nil else { return relayUnread() }
+      // The connection was routed before its server name was known, and a rule matches that name. So route it again.
       isListening = false
       leaveAttempt()
       pendingRefusal = nil
@@ -183,8 +184,10 @@ extension TCPForwarding {
     isListening && pendingRefusal == nil && phase == .connecting && server == nil && !client.awaitsAnswer
   }
 
-  /// Whether a silent client may yet send an HTTP request. If so, its first bytes are awaited, so that it can get an error
-  /// response.
+  /// Puts off a refusal if a silent client may yet send an HTTP request, and returns whether it has done so.
+  ///
+  /// After a denial that a request may overturn or should be told of, the client gets the whole header timeout for its first
+  /// bytes. After any other refusal it gets a short time, and only if it is not waiting for an answer itself.
   func mayStillSpeakHTTP(_ refusal: Refusal) -> Bool {
     guard pendingRefusal == nil, phase == .connecting, refusal != .denied || server == nil else { return false }
     let isDeniedAtHTTPPort = refusal == .denied && listensFor?.declared.isDeclaredHTTP == true
@@ -192,7 +195,11 @@ extension TCPForwarding {
       pendingRefusal = refusal
       timer = worker.loop.schedule(after: state.options.headerTimeout, self)
       // A CONNECT client sends nothing until it gets the response.
-      if !greet() { close() } else if !isListening { listenFirst() }
+      if !greet() {
+        close()
+      } else if !isListening {
+        listenFirst()
+      }
       return true
     }
     guard isListening, !client.awaitsAnswer else { return false }

@@ -31,6 +31,8 @@ extension TCPForwarding {
     reportedDown = down
   }
 
+  /// Adds events to the metrics and the call ledger of each side on this node. An opening or an end is also shown to taps.
+  /// An opening is recorded for `mesh-node policy` and the audit log, and an end counts a refusal that is still uncounted.
   func count(opened: UInt64 = 0, closed: UInt64 = 0, sent: UInt64 = 0, received: UInt64 = 0) {
     let events = TCPEvents(flags: flags, opened: opened, closed: closed, sent: sent, received: received)
     if routeInput.sourceLocal != nil {

@@ -110,6 +110,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     passGateway()
   }
 
+  /// Goes on after the gateway's policies. A host name is first resolved if only its address can match a ServiceEntry.
   func start() {
     guard routeInput.way == .mesh, routeInput.request.address.isEmpty, !routeInput.isForServerName, let table,
       EntryLookup.needsAddresses(routeInput.request, in: table)
@@ -121,6 +122,8 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     }
   }
 
+  /// Waits for the ClientHello if the route depends on the server name. If the connection can be routed without one, the wait
+  /// is short and routing follows it. Otherwise the connection ends after the handshake timeout.
   private func peekOrBegin() {
     if routeInput.way == .mesh, !caller.callsWorkload, routeInput.request.serverName == nil, let table,
       routeInput.isForServerName || TCPRouter.needsServerName(routeInput.request, in: table)
@@ -236,6 +239,8 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     beginAttempt()
   }
 
+  /// Picks an endpoint that has not been tried, and connects to it. An inbound connection and one to its original destination
+  /// need no pick. If no endpoint is left, the connection waits for one or is refused.
   private func beginAttempt() {
     attempts += 1
     if case .inbound(let target) = routeInput.way {
@@ -348,14 +353,16 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
     }
   }
 
+  /// Records the failed attempt and tries the next endpoint. After the last attempt, the connection waits or is refused.
   func connectFailed(_ failure: ProxyError.ConnectFailure) {
     guard phase == .connecting else { return }
     timer.cancel(on: worker.loop)
     listensFor = nil
     let reach = worker.state.reach(ofNodeOf: endpoint)
     let isNodeSilent: Bool = reach == .silent || (reach == .reached && lease.isSuspected)
-    let isAwaited: Bool = failure == .timedOut && isNodeSilent
-    if isAwaited || (server as? UpstreamTunnel)?.wasCutOff == true { lease.allowLastEndpointAgain() }
+    // The same endpoint may work next time if its node is only silent, or has cut the tunnel off, as in a reload.
+    let timedOutInSilence: Bool = failure == .timedOut && isNodeSilent
+    if timedOutInSilence || (server as? UpstreamTunnel)?.wasCutOff == true { lease.allowLastEndpointAgain() }
     // A policy denial is not an endpoint failure, and must not eject it for this node's other callers.
     let result: HostResult = (server as? UpstreamTunnel)?.wasDenied == true ? .response(status: 403) : .connectFailed
     if result != .connectFailed { wasDenied = true }
@@ -490,7 +497,9 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
       if isAwaitingAnswer { cause = .callerLeft }
       return
     }
-    guard bytesFromServer == 0, bytesFromClient > 0 || !hasWaited else { return }
+    // A server may close a connection on which nothing was sent for a while. Any other close without an answer is a failure.
+    let wasIdle: Bool = bytesFromClient == 0 && hasWaited
+    guard bytesFromServer == 0, !wasIdle else { return }
     cause = .closed
     countLateFailure()
   }
@@ -607,7 +616,8 @@ extension TCPForwarding {
     return written.filter { $0 > .zero }.min() ?? written.first
   }
 
-  /// The cluster's setting or that of the application of this node, whichever is shorter.
+  /// The cluster's setting or that of the application of this node, whichever is shorter. Zero means no limit,
+  /// so the other wins.
   func limit(_ setting: (ConnectionPoolPolicy) -> Duration?) -> Duration? {
     let written = [cluster?.connectionPool, inboundAdmission?.limits?.pool].compactMap { $0.flatMap(setting) }
     return written.filter { $0 > .zero }.min() ?? written.first

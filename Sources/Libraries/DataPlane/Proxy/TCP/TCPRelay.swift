@@ -184,13 +184,16 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
 
   private func opposite(of flow: Flow) -> Flow { flow === up ? down : up }
 
+  /// Takes one step in one direction: writes held bytes first, then passes on the source's end, or else reads more.
   private func step(_ flow: Flow, _ budget: inout Int) -> Progress {
     if !flow.held.isEmpty { return drain(flow) }
     if flow.sourceEnded {
       if flow === down, !up.sourceEnded, !flow.discards { hasServerEndedFirst = true }
       // A socket reports a reset once, and then reads as EOF. EPIPE means that its FIN came first.
       let isOrderly = !flow.discards && (failure?.code ?? EPIPE) == EPIPE
-      guard !isOrderly || flow.sink.endWriting() else { return .waits }
+      if isOrderly {
+        guard flow.sink.endWriting() else { return .waits }
+      }
       flow.isDone = true
       return .moved
     }
@@ -321,6 +324,7 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
 
   // MARK: The end
 
+  /// Notes that the source of `flow` has failed. Bytes towards it are discarded from now on, and its own are still delivered.
   private func fail(sourceOf flow: Flow, _ code: Int32) {
     guard !opposite(of: flow).discards else { return }
     opposite(of: flow).discard()

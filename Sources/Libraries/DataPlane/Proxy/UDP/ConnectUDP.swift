@@ -33,31 +33,32 @@ enum ConnectUDP {
   static func accept(_ exchange: Exchange, to target: InboundTarget, from source: WorkloadIndex?) {
     let head = exchange.head
     let snapshot = exchange.snapshot
-    var port = target
-    let workload = snapshot.localWorkloads[port.localWorkload]
-    let asked = head.headers.text(head.path).split(separator: "/")
+    var target = target
+    let workload = snapshot.localWorkloads[target.localWorkload]
+    // The path is `/.well-known/masque/udp/<host>/<port>/`.
+    let segments = head.headers.text(head.path).split(separator: "/")
     guard exchange.caller.isHTTP2, head.wantsUpgrade, head.headers.text(.upgrade) == token, let client = exchange.client,
-      asked.count == 5, asked.starts(with: [".well-known", "masque", "udp"]), UInt16(asked[4]) == port.port
+      segments.count == 5, segments.starts(with: [".well-known", "masque", "udp"]), UInt16(segments[4]) == target.port
     else {
-      let text = "this connection takes CONNECT-UDP for port \(port.port), and nothing else"
+      let text = "this connection takes CONNECT-UDP for port \(target.port), and nothing else"
       return exchange.reply(
         ProxyReply(LocalReply(status: 400, body: text, flags: .downstreamProtocolError, details: "connect_udp_expected")))
     }
     // As for other calls, the service that the peer names is accepted only if it is in front of this port.
     if let named = head.headers.value(.meshService).flatMap({ exchange.state.sharedServices[head.headers.copy($0)] }),
-      workload.udpServices[port.port]?.contains(named) == true
+      workload.udpServices[target.port]?.contains(named) == true
     {
-      port.service = named
-      port.isAmbiguous = false
+      target.service = named
+      target.isAmbiguous = false
     }
     let stream = exchange.beginTunnel(from: client)
     stream.announcement = capsuleProtocol
-    let tally = exchange.worker.udp.tally(atGateway: false, of: port.service.map { snapshot.services[$0].host } ?? "")
+    let tally = exchange.worker.udp.tally(atGateway: false, of: target.service.map { snapshot.services[$0].host } ?? "")
     UDPFlow(counted: tally, isDNS: false, exchange.worker).open(
       stream, from: exchange.caller,
       for: TCPRouteInput(
-        way: .inbound(port), request: TCPRequest(host: Array(workload.address.utf8), port: port.port), source: source,
-        authority: Array("\(AddressForm.hostPort(workload.address, port.port))/udp".utf8)))
+        way: .inbound(target), request: TCPRequest(host: Array(workload.address.utf8), port: target.port), source: source,
+        authority: Array("\(AddressForm.hostPort(workload.address, target.port))/udp".utf8)))
   }
 }
 

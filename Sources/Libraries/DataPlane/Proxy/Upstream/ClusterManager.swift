@@ -31,17 +31,18 @@ final class ClusterManager {
     var outdated: Set<ObjectIdentifier> = []
     let isNext = snapshot.map { old in new.changes?.follows(old.changes) ?? false } ?? false
     let changed = isNext ? new.changes?.clusters ?? [] : Array(new.clusters.indices)
-    // Keyed by the cluster's state that all workers share, whose identity is stable across snapshots.
-    var known: [ObjectIdentifier: UpstreamClusterState] = [:]
+    // A changed cluster may have another index now. Its balancer is found again by its circuit breakers, which
+    // outlive snapshots.
+    var oldStates: [ObjectIdentifier: UpstreamClusterState] = [:]
     let count = new.clusters.count
     let dropped = count < clusters.count ? Array(count..<clusters.count) : []
     for index in changed + dropped where index < clusters.count {
-      if let state = clusters[index] { known[ObjectIdentifier(state.load)] = state }
+      if let state = clusters[index] { oldStates[ObjectIdentifier(state.load)] = state }
     }
     clusters.removeLast(dropped.count)
     clusters += Array(repeating: nil, count: count - clusters.count)
     for index in changed {
-      guard !known.isEmpty, let entry = loads.known(index), let state = known[ObjectIdentifier(entry.load)] else {
+      guard !oldStates.isEmpty, let entry = loads.known(index), let state = oldStates[ObjectIdentifier(entry.load)] else {
         clusters[index] = nil
         continue
       }
@@ -60,7 +61,7 @@ final class ClusterManager {
     snapshot?.clusters.index(named: earlier.clusters.name(cluster), near: cluster)
   }
 
-  /// The endpoint that the balancer has picked.
+  /// The endpoint that the balancer has picked. Here and below, `own` is the snapshot that the call began with.
   @inline(__always) func endpoint(of pick: PickResult, in cluster: ClusterIndex, of own: MeshSnapshot) -> Endpoint? {
     let endpoints = own.clusters[cluster].endpoints
     if snapshot === own, endpoints.indices.contains(pick.index), endpoints[pick.index].key == pick.key {

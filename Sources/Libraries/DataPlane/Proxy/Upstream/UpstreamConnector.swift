@@ -131,6 +131,8 @@ struct UpstreamConnector {
     let now = worker.loop.now
     let best = worker.http2Upstreams.connection(for: key, at: now, within: timeout)
     if let best, !best.isReady { return best.reserve(for: observer) }
+    // Unless the best connection carries a bulk stream, the request gets a new one. At the limit, a burdened
+    // connection has to do.
     guard let busy = best, now < busy.bulkUntil else {
       let burdened = worker.http2Upstreams.burdened(for: key)
       guard let opened = try open(within: timeout) else { return burdened.first?.reserve(for: observer) }

@@ -24,6 +24,7 @@ struct UpstreamConnectionLimits {
     self.load = policy == nil ? nil : load
     self.limits = limits
     clusterConnectionsMax = policy?.maxConnections
+    // If both the cluster and the application have settings, the stricter of each limit applies.
     if let policy = policy ?? limits?.pool { use(policy) }
     if policy != nil, let limits { narrow(by: UpstreamConnectionLimits(nil, nil, limits)) }
   }

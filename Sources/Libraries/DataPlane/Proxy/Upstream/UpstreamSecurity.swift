@@ -82,6 +82,8 @@ extension UpstreamTLS {
 }
 
 extension UpstreamConnector {
+  /// Begins to connect a socket: through the border for another site, from inside the caller's container if it has one, and
+  /// otherwise from the host's network.
   private func connect(
     to address: SocketAddress, from origin: CallOrigin, _ security: UpstreamSecurity, _ state: ServingState
   ) throws(ProxyError.ConnectFailure) -> Socket {
@@ -91,11 +93,13 @@ extension UpstreamConnector {
       return try foreign.connect(to: route)
     }
     guard address.ip == nil || address.port != 0 else { throw .refused }
-    let inside = origin.network.flatMap(PrivateNetworks.at)
+    let callerNetwork = origin.network.flatMap(PrivateNetworks.at)
     // A container that has just left the mesh must not fall back to connecting from the host's network.
-    if origin.network != nil, inside == nil { throw .unreachable }
+    if origin.network != nil, callerNetwork == nil { throw .unreachable }
     do throws(SystemError) {
-      if let inside, inside.container != nil { return try inside.connect(outTo: address, from: origin.source(for: address)) }
+      if let callerNetwork, callerNetwork.container != nil {
+        return try callerNetwork.connect(outTo: address, from: origin.source(for: address))
+      }
       // A Sidecar's `defaultEndpoint` may lead to loopback or a Unix socket, which no other host's address can call.
       if case .transparent(let client) = security, address.ip?.isLoopback == false || address.isInPrivateNetwork {
         return try TransparentProxy.connect(to: address, as: client)

@@ -92,9 +92,10 @@ final class Worker: TurnHandler {
     accessLogs.prepare(for: new)
     exports.prepare(for: new)
     let old = state
-    let known = state.knownNodes
+    let oldNodes = state.knownNodes
     state = new
-    connector.retireConnections(of: clusterManager.install(new.snapshot, new.loads), after: old)
+    let clustersWithNewLimits = clusterManager.install(new.snapshot, new.loads)
+    connector.retireConnections(of: clustersWithNewLimits, after: old)
     connectionQueues.removeEmpty()
     telemetry.install(new)
     policyCounts.install(new)
@@ -109,7 +110,7 @@ final class Worker: TurnHandler {
       // Check again later: requests that were skipped because a response seemed imminent should have it by then.
       loop.schedule(after: ProxyLimits.answerSoon) { [self] in connections.adopt(state) }
     }
-    if let nodes = new.knownNodes, nodes != known { endConnections(ofAllBut: nodes) }
+    if let nodes = new.knownNodes, nodes != oldNodes { endConnections(ofAllBut: nodes) }
     let moved = new.endings.movedAddresses(since: old.endings)
     if !moved.isEmpty { endConnections(toMoved: moved) }
     if old.foreign != nil { ForeignAdmission.recheck(on: self, after: old) }

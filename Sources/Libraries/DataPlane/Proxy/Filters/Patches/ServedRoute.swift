@@ -41,6 +41,7 @@ final class ServedRoute: Sendable {
     translatesGRPCWeb = enabled.contains { $0.effects[GRPCWebTranslation.self] != nil }
   }
 
+  /// What the filter does to a request on this route; nil if it does nothing to requests.
   private static func action(
     of filter: PatchedRoute.Filter, on route: PatchedRoute, _ code: [FilterTable.Entry], _ workload: String,
     _ limiters: LocalLimiters
@@ -69,7 +70,7 @@ struct ServedRoutes {
   }
 
   private var generation: UInt64 = 0
-  private var known: [Key: ServedRoute] = [:]
+  private var cache: [Key: ServedRoute] = [:]
 
   /// Nil where no patch concerns the calls to the workload.
   mutating func route(to target: InboundTarget, isTLS: Bool, in state: ServingState) -> ServedRoute? {
@@ -98,6 +99,7 @@ struct ServedRoutes {
     let port = exchange.routeContext.port
     let table = exchange.caller.port.isOwn ? exchange.ownListener?.table : nil
     return route(.outbound(local: local, table: table, port: port, reference), of: local, in: state) {
+      // Istio's names for the virtual host and route that take requests to unknown hosts.
       let fallback = exchange.routeTable?.fallback == .blackHole ? "block_all" : "allow_any"
       let names = reference.flatMap { exchange.routeTable?.names(of: $0) }
       return PatchedRoute.Place(PatchSite(outbound: port), names ?? RouteNames(virtualHost: fallback, route: fallback))
@@ -108,13 +110,13 @@ struct ServedRoutes {
     _ key: Key, of local: Int, in state: ServingState, place: () -> PatchedRoute.Place
   ) -> ServedRoute? {
     guard let table = state.filters else { return nil }
-    if state.generation != generation || known.count >= FilterLimits.patchedRoutes {
+    if state.generation != generation || cache.count >= FilterLimits.patchedRoutes {
       generation = state.generation
-      known = [:]
+      cache = [:]
     }
-    if let route = known[key] { return route }
+    if let route = cache[key] { return route }
     let route = ServedRoute(of: local, at: place(), table, state.snapshot)
-    known[key] = route
+    cache[key] = route
     return route
   }
 }

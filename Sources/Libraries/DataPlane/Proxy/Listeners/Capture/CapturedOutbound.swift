@@ -22,6 +22,7 @@ struct CapturedOutbound {
     // Loopback is never redirected: the application has called this port as its `http_proxy`.
     if address.isLoopback { return worker.serveHTTP(ByteStream(socket), from: caller) }
 
+    // If this client's SYN was held, a forwarding already waits for the socket, possibly on another worker.
     if let end = worker.shared.deferredAccepts.take(
       .init(workload: workload, source: peer.ip, destination: original), from: peer.port)
     {
@@ -35,12 +36,14 @@ struct CapturedOutbound {
     }
   }
 
+  /// Gives a connection to an HTTP port straight to the HTTP server if it can, and all others to TCP forwarding.
   private func serve(_ socket: consuming Socket, from caller: DownstreamConnectionInfo, to found: CapturedDestination) {
     let request = found.request
     if let declared = found.declared, declared.isHTTP, clientSpeaksFirst(declared) || hasSentBytes(socket.descriptor) {
       caller.destination = DownstreamConnectionInfo.Destination(host: request.host, port: request.port)
       // Skip protocol detection only if no network filter applies, because those must know the protocol before they see a byte.
-      if worker.state.filters == nil || SelectedFilters(forHTTPOf: caller, in: worker.state) == nil {
+      let hasNetworkFilters: Bool = worker.state.filters != nil && SelectedFilters(forHTTPOf: caller, in: worker.state) != nil
+      if !hasNetworkFilters {
         caller.mayBeOpaque = true
         return worker.serveHTTP(ByteStream(socket), from: caller, isFiltered: true)
       }
@@ -66,7 +69,9 @@ struct CapturedOutbound {
     }
   }
 
-  /// Whether to connect to the server while the client's SYN is held.
+  /// Whether to connect to the server while the client's SYN is held, so that the client's `connect` fails if the server's
+  /// does. That is needless for the declared port of a virtual address whose service is up, and impossible if requests or a
+  /// server name choose the server.
   private func callsServerFirst(_ caller: DownstreamConnectionInfo, _ found: CapturedDestination) -> Bool {
     guard let routes = names(of: caller)?.routes else { return false }
     let isVirtual = caller.localAddress.ip?.isVirtual == true
@@ -74,7 +79,8 @@ struct CapturedOutbound {
     let isUndeclared = routes.port(for: found.request)?.port == OtherPorts.number
     guard !isVirtual || isUndeclared || isDown(found.request, in: routes) else { return false }
     let isInDoubt = found.isInDoubt || isVirtual || isUndeclared
-    let isRoutedByRequests = found.readsRequests && !(found.declared == .auto && isInDoubt)
+    let mayNotBeHTTP = found.declared == .auto && isInDoubt
+    let isRoutedByRequests = found.readsRequests && !mayNotBeHTTP
     return !isRoutedByRequests && (caller.callsWorkload || !TCPRouter.needsServerName(found.request, in: routes))
   }
 
@@ -95,20 +101,21 @@ struct CapturedOutbound {
 
   /// Finds the service that the caller's destination stands for. It may have to ask the node of the host that has the address.
   ///
-  /// - Parameter then: is called once, with nil where the caller's workload has gone.
-  private func identify(_ caller: DownstreamConnectionInfo, then: @escaping (CapturedDestination?) -> Void) {
-    guard let ip = caller.localAddress.ip?.unmapped, let port = caller.localAddress.port else { return then(nil) }
+  /// - Parameter completion: is called once, with nil where the caller's workload has gone.
+  private func identify(_ caller: DownstreamConnectionInfo, then completion: @escaping (CapturedDestination?) -> Void) {
+    guard let ip = caller.localAddress.ip?.unmapped, let port = caller.localAddress.port else { return completion(nil) }
     let found = identify(ip, port, owner: .nobody, for: caller)
     guard found?.declared == nil,
       let node = worker.state.workloadAddresses.value.nodeToAsk(about: ip.description, port: port)
-    else { return then(found) }
+    else { return completion(found) }
+    // No service declares the port, so resolve the destination again once it is known who listens there.
     let owners = worker.shared.portOwners
     let place = SocketAddress.ip(ip, port: port)
     let isHere = worker.state.snapshot.localWorkloads.first.map { worker.state.snapshot.workloads[$0.workload].node } == node
     if let owner = isHere ? worker.state.otherPorts.owner(at: place) : owners.known(at: place, of: node, now: worker.loop.now) {
-      return then(identify(ip, port, owner: owner, for: caller))
+      return completion(identify(ip, port, owner: owner, for: caller))
     }
-    let bound = LoopBound({ (owner: PortOwner) in then(identify(ip, port, owner: owner, for: caller)) }, on: worker.loop)
+    let bound = LoopBound({ (owner: PortOwner) in completion(identify(ip, port, owner: owner, for: caller)) }, on: worker.loop)
     owners.ask(about: place, of: node) { owner in bound.loop.post { bound.value(owner) } }
   }
 

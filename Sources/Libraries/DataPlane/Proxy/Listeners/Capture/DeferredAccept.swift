@@ -6,7 +6,14 @@ import Traffic
 /// A captured client whose SYN is held in the kernel while the node connects upstream, so that its `connect` has the same
 /// outcome. On success the SYN proceeds to the node's listener, and this object wraps the accepted socket.
 final class DeferredAccept: TCPEnd, TCPEndObserver, TimerHandler {
-  private enum Phase { case held, expected, open, closed }
+  private enum Phase {
+    /// The kernel holds the SYN.
+    case held
+    /// The SYN is released, and no worker has accepted its socket yet.
+    case expected
+    case open
+    case closed
+  }
 
   weak var observer: (any TCPEndObserver)?
   weak var forwarding: TCPForwarding?

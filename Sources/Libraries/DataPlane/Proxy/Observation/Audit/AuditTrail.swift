@@ -8,8 +8,8 @@ import Traffic
 /// A worker's lines for the audit log.
 final class AuditTrail {
   private unowned let worker: Worker
-  private var denied = AuditBudget(burst: ProxyLimits.deniedAtOnce)
-  private var asked = AuditBudget(burst: ProxyLimits.auditedAtOnce)
+  private var deniedBudget = AuditBudget(burst: ProxyLimits.deniedAtOnce)
+  private var auditedBudget = AuditBudget(burst: ProxyLimits.auditedAtOnce)
   private var lines: [UInt8] = []
   /// Whether lines were dropped; a later line reports how many.
   private var isBehind = false
@@ -31,8 +31,8 @@ final class AuditTrail {
     guard worker.state.options.auditLog != nil, denial != nil || auditRule != nil else { return nil }
     let isAdmitted =
       auditRule == nil
-      ? denied.admits(at: worker.loop.now, perSecond: share(of: ProxyLimits.deniedPerSecond))
-      : asked.admits(at: worker.loop.now, perSecond: share(of: ProxyLimits.auditedPerSecond))
+      ? deniedBudget.admits(at: worker.loop.now, perSecond: share(of: ProxyLimits.deniedPerSecond))
+      : auditedBudget.admits(at: worker.loop.now, perSecond: share(of: ProxyLimits.auditedPerSecond))
     guard isAdmitted else {
       tellLater()
       return nil
@@ -69,8 +69,8 @@ final class AuditTrail {
 
   private func tellLeftOut() {
     isBehind = false
-    let denied = denied.takeLeftOut()
-    let audited = asked.takeLeftOut()
+    let denied = deniedBudget.takeLeftOut()
+    let audited = auditedBudget.takeLeftOut()
     var line = AuditLine(
       "left-out", on: worker.state.snapshot.settings.localNode.string, atMilliseconds: wallClockMilliseconds())
     if denied > 0 { line.add("denied", denied) }

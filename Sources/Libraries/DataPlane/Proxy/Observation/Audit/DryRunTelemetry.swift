@@ -19,7 +19,7 @@ struct DryRunTelemetry {
 
   private(set) var metrics = DryRunMetrics()
   /// Cached for each serving state, since every state has its own policy objects.
-  private var known: [Key: Cells] = [:]
+  private var cachedCells: [Key: Cells] = [:]
   private var generation: UInt64 = 0
   /// The rules of the policies that are counted.
   private var rules: [DryRunMetrics.Policy: AuthorizationRules] = [:]
@@ -27,13 +27,13 @@ struct DryRunTelemetry {
   /// Restarts the counts of policies that have changed: they say nothing about the new rules.
   mutating func install(_ state: ServingState) {
     generation = state.generation
-    known = [:]
+    cachedCells = [:]
     guard !rules.isEmpty else { return }
     for policies in (state.policies + state.gatewayPolicies + [state.egressPolicies]).flatMap({ $0?.all ?? [] })
     where policies.leavesTrace {
       for policy in policies.dryRunPolicies(ofRequests: true) {
         let name = DryRunMetrics.Policy(policy)
-        guard let before = rules[name], before != policy.rules else { continue }
+        guard let countedRules = rules[name], countedRules != policy.rules else { continue }
         rules[name] = policy.rules
         metrics.restart(name)
       }
@@ -44,9 +44,10 @@ struct DryRunTelemetry {
     _ result: DryRunResult, by policies: InboundPolicies, ofRequest isRequest: Bool, at place: DecisionTrace.Place
   ) {
     let key = Key(policies: ObjectIdentifier(policies), port: place.port, isRequest: isRequest)
-    let isPresent = place.state.generation == generation
-    let cells = (isPresent ? known[key] : nil) ?? self.cells(of: policies, ofRequest: isRequest, at: place)
-    if isPresent { known[key] = cells }
+    // A call that began under an older state bypasses the cache.
+    let isOfCurrentState = place.state.generation == generation
+    let cells = (isOfCurrentState ? cachedCells[key] : nil) ?? self.cells(of: policies, ofRequest: isRequest, at: place)
+    if isOfCurrentState { cachedCells[key] = cells }
     for (cell, isAllowed) in zip(cells.policies, result.policies) {
       if let isAllowed { metrics.count(cell, isAllowed: isAllowed) }
     }
@@ -54,15 +55,16 @@ struct DryRunTelemetry {
     if let verdict = result.allow, let cell = cells.allow { metrics.count(cell, isAllowed: verdict.isAllowed) }
   }
 
+  /// Finds or creates the counters of these policies, and notes their rules so that `install` can tell when they change.
   private mutating func cells(
     of policies: InboundPolicies, ofRequest isRequest: Bool, at place: DecisionTrace.Place
   ) -> Cells {
     let facts = place.facts
     for policy in policies.dryRunPolicies(ofRequests: true) { rules[DryRunMetrics.Policy(policy)] = policy.rules }
-    let own = policies.dryRunPolicies(ofRequests: isRequest)
-    var cells = Cells(policies: own.map { metrics.cell(of: DryRunMetrics.Policy($0)) })
+    let evaluated = policies.dryRunPolicies(ofRequests: isRequest)
+    var cells = Cells(policies: evaluated.map { metrics.cell(of: DryRunMetrics.Policy($0)) })
     let direction: String = place.isGateway || place.service != nil ? "outbound" : "inbound"
-    for action in Set(own.map(\.action)) {
+    for action in Set(evaluated.map(\.action)) {
       let cell = metrics.cell(
         of: DryRunMetrics.Filter(
           direction: direction, port: isRequest ? place.port : nil,

@@ -122,6 +122,7 @@ final class Export: TimerHandler {
 
   private func request(_ batch: ExportQueue.Batch) -> ServiceCall.Request? {
     if case .zipkin(let path) = key.receiver.form {
+      // Zipkin takes a JSON array. Each span of the batch ends with a comma, and the last comma must go.
       return ServiceCall.Request(
         postTo: path, of: key.receiver, [ASCII.leftBracket] + batch.bytes.dropLast() + [ASCII.rightBracket],
         type: "application/json")
@@ -133,6 +134,7 @@ final class Export: TimerHandler {
   private func ended(_ batch: ExportQueue.Batch, _ verdict: ExportVerdict) {
     let wasFailing = queue.isFailing
     queue.ended(batch, verdict, at: worker.loop.now, random: &worker.random)
+    // Do not retry for a receiver that the configuration no longer names.
     if queue.isFailing, !worker.state.tells(key) {
       while queue.dropOldest() {}
       return
@@ -146,6 +148,8 @@ final class Export: TimerHandler {
 
   // MARK: Streaming
 
+  /// Sends a batch on the stream to an access-log service, which is opened if need be. The service acknowledges nothing, so a
+  /// batch counts as taken once it is written. Only a stream's first message names its source.
   private func stream(_ batch: ExportQueue.Batch, isTCP: Bool) {
     if let stream, stream.isOpen {
       guard stream.hasRoom else {

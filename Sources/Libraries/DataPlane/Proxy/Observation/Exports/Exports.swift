@@ -80,7 +80,8 @@ final class Exports {
     logs = [:]
     for (key, export) in all {
       export.leaveEndpoint(unlessServedBy: new)
-      guard !new.tells(key) else {
+      let isStillConfigured: Bool = new.tells(key)
+      if isStillConfigured {
         // Retries have backed off while the receiver was unreachable; the new state can reach it.
         if export.isFailing, new.reaches(key), !worker.state.reaches(key) {
           worker.loop.schedule(after: .zero) { export.flush() }

@@ -5,6 +5,7 @@ import Telemetry
 
 // Requests to receivers of telemetry. None of them is traced: spans about spans would never end.
 extension ServiceCall.Request {
+  /// A fixed `traceparent` whose flags say "not sampled".
   private static let unsampled = "00-6d6573682d6e6f64652074656c6c7321-6578706f72747321-00"
 
   /// - Parameter message: as `OTLPMessage` builds it.
@@ -15,7 +16,7 @@ extension ServiceCall.Request {
       self.init(postTo: base.map { $0 + signal.path } ?? path, of: receiver, message, type: "application/x-protobuf")
     } else {
       self.init(signal.method, of: receiver.service, message, timeout: receiver.timeout)
-      tell(receiver)
+      addHeaders(for: receiver)
     }
   }
 
@@ -27,7 +28,7 @@ extension ServiceCall.Request {
         Array("POST".utf8), Array(path.utf8), authority: Array(authority.utf8), fields, bodyBytes: body.count)
     else { return nil }
     self.init(head, body: body, timeout: receiver.timeout)
-    tell(receiver)
+    addHeaders(for: receiver)
   }
 
   /// Creates the request for a long-lived gRPC stream.
@@ -38,10 +39,10 @@ extension ServiceCall.Request {
         Array("POST".utf8), Array(method.utf8), authority: Array(receiver.service.host.utf8), fields, bodyBytes: nil)
     else { return nil }
     self.init(head, body: GRPCMessages.framed(message), timeout: ProxyLimits.exportStreamTime)
-    tell(receiver)
+    addHeaders(for: receiver)
   }
 
-  private mutating func tell(_ receiver: TelemetryReceiver) {
+  private mutating func addHeaders(for receiver: TelemetryReceiver) {
     for header in receiver.headers {
       head.headers.removeHeader(named: Array(header.name.utf8))
       head.headers.addHeader(named: Array(header.name.utf8), value: Array(header.value.utf8))
@@ -67,8 +68,9 @@ extension ExportVerdict {
     }
     // A trailers-only gRPC response has its status in the headers.
     let end = answer.trailers ?? headers
+    let unavailable: UInt8 = 14
     self.init(
-      grpcStatus: GRPCStatus.read(end) ?? GRPCStatus.read(headers) ?? 14, details: value("grpc-status-details-bin", end),
-      message: answer.message ?? [])
+      grpcStatus: GRPCStatus.read(end) ?? GRPCStatus.read(headers) ?? unavailable,
+      details: value("grpc-status-details-bin", end), message: answer.message ?? [])
   }
 }

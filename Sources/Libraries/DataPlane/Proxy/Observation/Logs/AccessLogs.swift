@@ -73,14 +73,15 @@ final class AccessLogs {
     of ends: LoggedEnds, in state: ServingState
   ) {
     var needsMeshLog = ends.client == nil && ends.server == nil
+    // One bit for each output that already has this call. Outputs beyond the 64th are not tracked.
     var writtenOutputs: UInt64 = 0
     for (local, isClient) in [(ends.client, true), (ends.server, false)] {
       guard let local, logs.sides.indices.contains(local) else { continue }
-      guard let own = isClient ? logs.sides[local].client : logs.sides[local].server else {
+      guard let workloadLogs = isClient ? logs.sides[local].client : logs.sides[local].server else {
         needsMeshLog = true
         continue
       }
-      for log in own {
+      for log in workloadLogs {
         let bit: UInt64 = log.output < 64 ? 1 << UInt64(log.output) : 0
         guard writtenOutputs & bit == 0, log.filter?.holds(for: attributes, isServer: !isClient) ?? true else { continue }
         writtenOutputs |= bit
@@ -107,7 +108,8 @@ final class AccessLogs {
         writer.append(record, texts, to: &line)
         return sink(line)
       }
-      if scopedLines?.append(record, texts, to: output) == true { scopedLines?.flush() } else { worker.askForTurnEnd() }
+      let isBatchFull: Bool = scopedLines?.append(record, texts, to: output) == true
+      if isBatchFull { scopedLines?.flush() } else { worker.askForTurnEnd() }
     }
   }
 }

@@ -45,7 +45,8 @@ final class ScopedLogs: Sendable {
     var places: [Target: Int] = [:]
     var outputs: [Output] = []
     var asksForPast = false
-    func ready(_ logs: [RequestLog]?) -> [Log]? {
+    /// Gives each log its index in `outputs`. Logs with the same destination and format share one output.
+    func assignOutputs(to logs: [RequestLog]?) -> [Log]? {
       logs?.map { log in
         let target = Target(output: log.output, format: log.format)
         let place = places[target] ?? outputs.count
@@ -58,8 +59,8 @@ final class ScopedLogs: Sendable {
         return Log(output: place, filter: log.filter)
       }
     }
-    sides = wanted.map { Sides(client: ready($0.client), server: ready($0.server)) }
-    self.added = ready(added) ?? []
+    sides = wanted.map { Sides(client: assignOutputs(to: $0.client), server: assignOutputs(to: $0.server)) }
+    self.added = assignOutputs(to: added) ?? []
     self.outputs = outputs
     self.asksForPast = asksForPast
   }

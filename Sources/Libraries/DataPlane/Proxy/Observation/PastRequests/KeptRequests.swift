@@ -57,8 +57,9 @@ struct KeptRequests {
       // Slow requests have their own budget, because on a busy node the ordinary budget is always used up.
       return isSlow && slow.admits(at: now, perSecond: rate) ? .slow : nil
     }
-    let before = usual[cluster] ?? took
-    usual[cluster] = before - before / 8 + took / 8
+    // A moving average, in which this request weighs one eighth.
+    let average = usual[cluster] ?? took
+    usual[cluster] = average - average / 8 + took / 8
     return isSlow ? .slow : .sampled
   }
 

@@ -39,6 +39,7 @@ struct PastRequestRecorder {
 
   @inline(__always) private var hasGRPCError: Bool { exchange.isGRPC && (exchange.grpc?.status ?? 0) != 0 }
 
+  /// Shows the request to taps, and keeps it if it has an ID and a budget admits it.
   @inline(never) func keepOrTell(isTraced: Bool) {
     let took = now.nanoseconds &- exchange.info.began.nanoseconds
     let isFailed =
@@ -46,13 +47,15 @@ struct PastRequestRecorder {
       || CallOutcome(status: exchange.info.status, flags: exchange.info.flags) != .succeeded
     if worker.kept.isTapped { tellTaps(took, isFailed: isFailed) }
     guard exchange.head.headers.contains(.requestID) else { return }
-    let place = exchange.routing.cluster ?? -1 - (exchange.peers.inbound?.localWorkload ?? 0)
+    // Usual durations are kept by cluster. A call without one gets a negative key, from the index of the
+    // workload that received it.
+    let durationKey = exchange.routing.cluster ?? -1 - (exchange.peers.inbound?.localWorkload ?? 0)
     let workers = worker.group.count
     // Ignore the duration of an upgraded connection, which does not indicate slowness.
     let time = exchange.info.status == 101 ? 0 : took
     guard
       let interest = worker.kept.interest(
-        isFailed: isFailed, took: time, isTraced: isTraced, cluster: place, at: now, workers: workers)
+        isFailed: isFailed, took: time, isTraced: isTraced, cluster: durationKey, at: now, workers: workers)
     else { return }
     if !isFailed, exchange.info.status < 300, exchange.peers.sourceLocal != nil { RequestEntry(exchange: exchange).notePath() }
     var request = pastRequest(took)
@@ -67,7 +70,8 @@ struct PastRequestRecorder {
 
   private func tellTaps(_ took: UInt64, isFailed: Bool) {
     // Calls within the site are reported by the calling node.
-    guard exchange.peers.inbound == nil || caller.peer?.isForeign != false else { return }
+    let isFromNodeOfSite: Bool = exchange.peers.inbound != nil && caller.peer?.isForeign == false
+    if isFromNodeOfSite { return }
     let bytes = exchange.head.headers.bytes
     let names = (source: sourceName, service: serviceName, workload: workloadName)
     worker.kept.pass(at: now, workers: worker.group.count) { filter in
@@ -107,8 +111,8 @@ struct PastRequestRecorder {
       id: text(headers.value(.requestID)), side: side,
       protocol: exchange.isGRPC ? "grpc" : "http", began: wallClockNanoseconds() / 1000 &- took / 1000, duration: took / 1000,
       source: sourceName, revision: snapshot.revision)
-    let told = headers.value(.traceparent).flatMap { TraceContext(traceparent: headers.bytes.span.extracting($0)) }
-    request.trace = (exchange.tracing.traceID ?? told?.traceID)?.text
+    let headerContext = headers.value(.traceparent).flatMap { TraceContext(traceparent: headers.bytes.span.extracting($0)) }
+    request.trace = (exchange.tracing.traceID ?? headerContext?.traceID)?.text
     request.workload = workloadName
     request.service = serviceName
     request.method = text(exchange.head.methodName)
@@ -154,11 +158,12 @@ struct PastRequestRecorder {
   private func account(in request: inout PastRequest) {
     if exchange.peers.inbound == nil { request.routing = pastRouting }
     if let target = exchange.inboundAdmission?.target ?? exchange.peers.inbound {
-      let own = target.isNew ? worker.state : exchange.state
-      request.access = own.policies(at: target)?.account(
+      // A workload that registered after the request began exists only in the worker's latest state.
+      let targetState = target.isNew ? worker.state : exchange.state
+      request.access = targetState.policies(at: target)?.account(
         of: exchange.state.call(
-          InboundRequest(exchange.head), from: caller, exchange.peers.sourceLocal, to: target, of: own),
-        at: own.snapshot.name(ofWorkload: own.snapshot.localWorkloads[target.localWorkload].workload),
+          InboundRequest(exchange.head), from: caller, exchange.peers.sourceLocal, to: target, of: targetState),
+        at: targetState.snapshot.name(ofWorkload: targetState.snapshot.localWorkloads[target.localWorkload].workload),
         isDenied: exchange.inboundAdmission?.isDenied ?? false)
     } else if exchange.isGateway, let gateway = caller.gateway(in: exchange.state) {
       request.access = exchange.policies(at: gateway, on: exchange.routing.plan.route)?.account(
@@ -235,11 +240,9 @@ struct ConnectionTap {
   /// Reports an opaque connection to taps when it opens and when it ends.
   func tell(isEnd: Bool) {
     // A connection that ends before it opened is reported once. Those within the site are reported by the calling node.
-    guard isEnd || forwarding.phase != .closed,
-      forwarding.routeInput.sourceLocal != nil || forwarding.caller.peer?.isForeign != false
-    else {
-      return
-    }
+    let isOpeningAfterEnd: Bool = !isEnd && forwarding.phase == .closed
+    let isFromNodeOfSite: Bool = forwarding.routeInput.sourceLocal == nil && forwarding.caller.peer?.isForeign == false
+    if isOpeningAfterEnd || isFromNodeOfSite { return }
     let took = forwarding.now.nanoseconds &- forwarding.began.nanoseconds
     let isFailed = isEnd && !forwarding.flags.isEmpty
     let target = forwarding.inboundAdmission?.target

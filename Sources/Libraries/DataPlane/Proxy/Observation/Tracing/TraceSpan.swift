@@ -49,7 +49,7 @@ struct SpanFactory {
   ) -> TraceSpan? {
     let start = tracer.sampling.start(head.headers, ownID: ownID, random: &worker.random)
     guard start.isSampled, tracer.hasReceiver else {
-      // Propagate the sampling decision, so that the next hop follows it.
+      // A reason means that this proxy has made the sampling decision. Propagate it, so that the next hop follows it.
       if start.reason != nil {
         tracer.sampling.writeRoot(isSampled: start.isSampled, to: &head.headers, random: &worker.random)
       }

@@ -42,6 +42,7 @@ enum ProcessingStep: Int, CaseIterable {
   }
 }
 
+/// One decoded answer of the processor.
 struct ProcessingResponse {
   private(set) var step: ProcessingStep?
   private(set) var headers = HeaderMutation()
@@ -129,8 +130,10 @@ struct HeaderMutation {
   func apply(to map: HeaderMap, by rules: ExternalProcessor) -> Bool {
     for name in removed where rules.mayChange(name) { map.remove(name) }
     return changes.allSatisfy { header, action in
-      let isSkipped = action == (map.values(header.name).isEmpty ? .overwriteIfPresent : .addIfAbsent)
-      return isSkipped || !rules.mayChange(header.name) || map.set(header.name, header.value, appending: action == .append)
+      let isPresent = !map.values(header.name).isEmpty
+      let isSkipped = (action == .addIfAbsent && isPresent) || (action == .overwriteIfPresent && !isPresent)
+      if isSkipped || !rules.mayChange(header.name) { return true }
+      return map.set(header.name, header.value, appending: action == .append)
     }
   }
 }

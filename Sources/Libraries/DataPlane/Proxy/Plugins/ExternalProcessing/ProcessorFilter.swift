@@ -12,6 +12,7 @@ final class ProcessorFilter: StreamFilter {
   private let instance: FilterInstance
   private var call: FilterCall?
   private var closeTimer = TimerToken.none
+  /// The steps that wait for the processor's answer, with their timeouts. A full-duplex step has `TimerToken.none`.
   private var awaited: [ProcessingStep: TimerToken] = [:]
   /// Steps whose time limit the service has extended; it may do so once.
   private var extended: Set<ProcessingStep> = []
@@ -85,6 +86,7 @@ final class ProcessorFilter: StreamFilter {
   }
 
   private func sendBody(_ direction: FilterDirection, ends: Bool) {
+    // A buffered body is sent only once. Whatever follows it passes unseen.
     if buffersBody(direction) { processor[direction].body = .skipped }
     let step: ProcessingStep = direction == .request ? .requestBody : .responseBody
     send(step.request(body: self[direction].held.body, ends: ends), step)
@@ -127,6 +129,8 @@ final class ProcessorFilter: StreamFilter {
     awaited[direction == .request ? .requestHeaders : .responseHeaders] != nil
   }
 
+  /// Passes on the next part of a full-duplex body. The processor must have answered the headers first, may answer trailers
+  /// only if it got any, and must not end the body before the original has ended.
   private func follow(_ response: ProcessingResponse, inDuplex step: ProcessingStep) {
     let direction = step.direction
     let parts = step.isTrailers ? MessageParts(hasEnd: true) : response.streamed
@@ -211,8 +215,10 @@ final class ProcessorFilter: StreamFilter {
     }
   }
 
+  /// Applies the answer to an awaited step, and lets the message go on.
   private func apply(_ response: ProcessingResponse, _ step: ProcessingStep) {
     let direction = step.direction
+    // Headers can be changed only while this filter still holds them.
     let headers: HeaderMap? = self[direction].held.hasHead ? chain?[direction].headers : nil
     let map: HeaderMap? = step.isTrailers ? chain?[direction].trailers : headers
     if let map, !response.headers.apply(to: map, by: processor) { return fail("the answer has an invalid header") }

@@ -35,6 +35,7 @@ final class LuaFilter: StreamFilter {
     if finished.contains(direction) { resume(direction) } else { machine.send(event, to: self, direction, .truth(ends)) }
   }
 
+  /// Carries out one call of the prelude to the host. An empty result is nil in Lua, and means failure or no value.
   func perform(_ operation: String, _ arguments: inout LuaArguments, _ direction: FilterDirection) -> LuaState.Strings {
     guard let chain else { return [] }
     switch operation {
@@ -48,7 +49,10 @@ final class LuaFilter: StreamFilter {
       return edit(chain.request.headers, isOpen: self[.request].held.hasHead && direction == .request, &arguments)
     case "trailers": return edit(chain[direction].trailers, isOpen: true, &arguments)
     case "length": return [Array(String(self[direction].held.body.count).utf8)]
-    case "read": return [Array(self[direction].held.body.dropFirst(Int(arguments.number())).prefix(Int(arguments.number())))]
+    case "read":
+      let start = Int(arguments.number())
+      let count = Int(arguments.number())
+      return [Array(self[direction].held.body.dropFirst(start).prefix(count))]
     case "write":
       let body = arguments.bytes()
       guard chain.mayWrite(body.count, direction) else { return [] }
@@ -75,6 +79,7 @@ final class LuaFilter: StreamFilter {
     return Admission.Refusal(status: status, details: "lua_response", headers: headers, body: body, grpcStatus: grpcStatus)
   }
 
+  /// Reads or changes a header map. `isOpen` says whether it may still be changed. Each read of `arguments` takes the next one.
   private func edit(_ map: HeaderMap?, isOpen: Bool, _ arguments: inout LuaArguments) -> LuaState.Strings {
     guard let map else { return [] }
     switch arguments.text() {

@@ -79,7 +79,8 @@ package final class LuaState {
 
   private func callHost(_ arguments: clua_strings) -> clua_strings {
     let items = UnsafeBufferPointer(start: arguments.items, count: arguments.count)
-    // The filter chain enforces the limit on body length.
+    // A call with oversized arguments gets no result. `write` is exempt, because the filter chain enforces the
+    // limit on body length.
     let fits =
       items.reduce(0) { $0 + $1.count } <= FilterLimits.bodyBytes + FilterLimits.headerBytes
       || UnsafeRawBufferPointer(start: items[0].bytes, count: items[0].count).elementsEqual("write".utf8)

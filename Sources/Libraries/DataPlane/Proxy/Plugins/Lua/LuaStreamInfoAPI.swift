@@ -1,6 +1,10 @@
 import Primitives
 
 /// The stream info part of `LuaPrelude`: metadata, filter state, TLS and metrics. `ScriptStreamInfo` is the host's side.
+///
+/// Scripts send metadata to the host as JSON. The host sends values as a type letter, a count, a colon and the content, such as
+/// `m1:s3:keyb1:` for `{ key = true }`. The letters are `z` for nil, `b` Boolean, `n` number, `s` string, `j`
+/// JSON, `l` list and `m` map.
 enum LuaStreamInfoAPI {
   static let source = #"""
     local function unescape(digits) return string.char(tonumber(digits, 16)) end

@@ -43,6 +43,7 @@ final class LuaVM: FilterVM {
 
   func retire() {}
 
+  /// Passes a stream's event to the script. If the VM fails, or has failed before, the stream is refused.
   func send(_ event: String, to filter: LuaFilter, _ direction: FilterDirection, _ values: LuaState.Strings = []) {
     running = (filter, direction)
     defer { running = nil }
@@ -58,6 +59,7 @@ final class LuaVM: FilterVM {
     if state == nil { filter.fail(.close, with: .filterFailed) }
   }
 
+  /// Answers a call from the prelude, whose first string names the operation. Operations on a stream go to the running filter.
   private func host(_ strings: LuaState.Strings) -> LuaState.Strings {
     var arguments = LuaArguments(rest: strings[...])
     switch arguments.text() {

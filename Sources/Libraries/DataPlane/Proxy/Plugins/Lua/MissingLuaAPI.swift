@@ -30,22 +30,30 @@ package struct MissingLuaAPI: Equatable {
       || [systemFunctions, libraries, functions].joined().contains { error.contains("'\($0)' (a nil value)") }
   }
 
+  /// Searches the script's tokens for missing APIs, without parsing or running it.
+  ///
   /// - Parameter known: the names of the methods that exist, from `LuaState.methods`.
   package init(in source: String, known: Set<String>) {
     isGuard = Self.isGuard(source)
     let tokens = LuaToken.all(of: source)
     func token(_ index: Int) -> LuaToken? { tokens.indices.contains(index) ? tokens[index] : nil }
     // The names that the script may define itself, which are not reported as missing.
-    var own: Set<String> = []
+    var definedByScript: Set<String> = []
     var globals: [(name: String, shown: String)] = []
     for (index, current) in tokens.enumerated() {
-      if case .string(let key) = current, token(index + 1) == .sign("]"), token(index + 2) == .sign("=") { own.insert(key) }
+      // A definition of the form `t["key"] = …`.
+      if case .string(let key) = current, token(index + 1) == .sign("]"), token(index + 2) == .sign("=") {
+        definedByScript.insert(key)
+      }
       guard case .name(let name) = current else { continue }
       let before = token(index - 1)
       let after = token(index + 1)
+      // `a:name` is a method and `a.name` a field, but `::name::` is a label and `a..name` a concatenation.
       let isMethod = before == .sign(":") && token(index - 2) != .sign(":") && after != .sign(":")
       let isField = before == .sign(".") && token(index - 2) != .sign(".")
-      if after == .sign("=") || before == .name("local") || Self.namesFunction(tokens[..<index]) { own.insert(name) }
+      if after == .sign("=") || before == .name("local") || Self.namesFunction(tokens[..<index]) {
+        definedByScript.insert(name)
+      }
       if isMethod, !known.contains(name) { methods.insert(name) }
       let arguments = tokens[(index + 1)...]
       if isMethod || isField {
@@ -58,8 +66,8 @@ package struct MissingLuaAPI: Equatable {
         globals.append((name, "\(name).\(member)"))
       }
     }
-    methods.subtract(own)
-    names.formUnion(globals.filter { !own.contains($0.name) }.map(\.shown))
+    methods.subtract(definedByScript)
+    names.formUnion(globals.filter { !definedByScript.contains($0.name) }.map(\.shown))
   }
 
   private mutating func check(member name: String, ofOS: Bool, _ arguments: ArraySlice<LuaToken>) {
@@ -85,6 +93,7 @@ package struct MissingLuaAPI: Equatable {
   /// The first two arguments of a call, as far as they are plain strings.
   private static func literals(_ call: ArraySlice<LuaToken>) -> [String] {
     let tokens = Array(call.prefix(5))
+    // A call is either `f "a"`, or `f("a", "b", …)` with the strings at the token positions 1 and 3.
     if case .string(let only)? = tokens.first { return [only] }
     var found: [String] = []
     for index in [1, 3] {

@@ -50,11 +50,12 @@ struct ScriptStreamInfo {
   private func metadata(in namespace: String?) -> LuaState.Strings {
     var all = chain.properties.metadata.namespaces(of: workload).filter { namespace == nil || namespace == $0.key }
       .mapValues { $0.mapValues(\.luaEncoded) }
-    let verified = FilterValue.claimsNamespace
-    if namespace == nil || namespace == verified, all[verified]?["payload"] == nil,
+    // Verified claims appear as the `payload` of Envoy's JWT filter, unless a script has set one.
+    let claimsNamespace = FilterValue.claimsNamespace
+    if namespace == nil || namespace == claimsNamespace, all[claimsNamespace]?["payload"] == nil,
       let claims = chain.owner?.claims(isInbound: isInbound)
     {
-      all[verified, default: [:]]["payload"] = claims.metadata.luaEncoded
+      all[claimsNamespace, default: [:]]["payload"] = claims.metadata.luaEncoded
     }
     return namespace == nil ? [all.mapValues(\.luaEncoded).luaEncoded] : all.values.map(\.luaEncoded)
   }

@@ -23,6 +23,7 @@ enum ForeignFunctions {
 
   /// From `VerifySignatureArguments` to `VerifySignatureResult`.
   static func verifySignature(_ arguments: [UInt8]) throws -> [UInt8] {
+    // Field numbers: three of the arguments, and one of the result.
     let signature = 3
     let text = 4
     let keyAsPEM = 5
@@ -38,6 +39,7 @@ enum ForeignFunctions {
 
   /// From `SignArguments` to `SignResult`.
   static func sign(_ arguments: [UInt8]) throws -> [UInt8] {
+    // Field numbers: two of the arguments, and two of the result.
     let text = 3
     let keyAsPEM = 4
     let signature = 2
@@ -70,6 +72,7 @@ enum ForeignFunctions {
   private static func key(in fields: MessageFields, pem field: Int, isPrivate: Bool) throws -> SignatureKey? {
     let der = fields.bytes(keyAsDERField) ?? []
     let pem = fields.bytes(field) ?? []
+    // The key must come in exactly one of the two forms.
     guard der.isEmpty != pem.isEmpty else { throw WasmStatus.badArgument }
     return SignatureKey(der + pem, isPEM: der.isEmpty, isPrivate: isPrivate)
   }

@@ -108,6 +108,8 @@ extension WasmVM {
     if status == 0, let reply { grpcStreamEvent(id, .message(reply)) } else { show(response, .grpcClose, id, Int(status)) }
   }
 
+  /// Runs a callback with the call's ID and its further arguments `a`, `b` and `c`. The module can read
+  /// `response` only meanwhile.
   private func show(
     _ response: FilterCall.Response, _ callback: WasmCallback, _ id: UInt32, _ a: Int, _ b: Int = 0, _ c: Int = 0
   ) {

@@ -59,7 +59,8 @@ extension HostCall {
 
   private mutating func readClock() throws {
     let clock = number()
-    let _ = wideNumber()
+    // Skip the argument for the precision.
+    _ = wideNumber()
     try put(clock == CLOCK_REALTIME ? wallClockNanoseconds() : UInt64((EventLoop.monotonicNow() - .zero).nanosecondsClamped))
   }
 
@@ -72,6 +73,7 @@ extension HostCall {
 
   /// Returns at once without events: a module must not block its worker, and Go's runtime takes an error for fatal.
   private mutating func poll() throws {
+    // Skip the addresses of the subscriptions and the events, and their count.
     _ = (number(), number(), number())
     try put(UInt32(0))
   }

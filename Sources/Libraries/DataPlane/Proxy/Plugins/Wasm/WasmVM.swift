@@ -60,6 +60,7 @@ final class WasmVM: FilterVM {
       self.guest = guest
       try findExports(guest)
       try start(guest)
+      // The `catch` below replaces this empty error with the charge's refusal.
       guard fitsMemory else { throw WasmError("") }
     } catch {
       shutDown()
@@ -128,6 +129,8 @@ final class WasmVM: FilterVM {
 
   func hasContext(_ id: UInt32) -> Bool { id == Self.rootContext || streams[id] != nil || lingering.contains(id) }
 
+  /// Deletes a context, or lets it linger until the module calls `proxy_done`. The VM shuts down with its root context.
+  ///
   /// - Parameter isDone: the result of `proxy_on_done`; nil when the module has never heard of the context.
   func end(_ id: UInt32, isDone: Bool?) {
     if isDone == false, lingering.count < FilterLimits.calls {
@@ -136,7 +139,11 @@ final class WasmVM: FilterVM {
       call(.delete, id)
     }
     streams[id] = nil
-    if id != Self.rootContext { endIfUnused() } else if !lingering.contains(id) { shutDown() }
+    if id != Self.rootContext {
+      endIfUnused()
+    } else if !lingering.contains(id) {
+      shutDown()
+    }
   }
 
   /// `proxy_done`.
@@ -168,6 +175,7 @@ final class WasmVM: FilterVM {
 
   private func endIfUnused() {
     guard isRetired, streams.isEmpty else { return }
+    // Clear the flag, so that the root context is ended only once.
     isRetired = false
     end(Self.rootContext, isDone: call(.done, Self.rootContext) != 0)
     if guest != nil { instance.worker.loop.schedule(after: FilterLimits.closeWait) { [self] in queue.run(shutDown) } }

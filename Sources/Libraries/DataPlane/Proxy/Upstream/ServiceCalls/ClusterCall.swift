@@ -48,8 +48,10 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
   private var tries = 0
   private var hasResponse = false
   private var upstream: (any Upstream)?
+  /// The call's timeout. It is set for exactly as long as the call is under way.
   private var timer = TimerToken.none
   private var began: Instant
+  /// True until `begin` returns. An end during that time is told later, so that the observer is not called from within `begin`.
   private var isBeginning = true
   /// Set while the call is at a workload of this node.
   var inboundAdmission: InboundAdmission?
@@ -142,9 +144,11 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
   // MARK: Admission
 
   private func enter(_ target: InboundTarget, by addressed: AddressedCall?) {
-    let own = target.isNew ? worker.state : state
-    let rules = HeadRules(manager: own.manager(at: target), isSecondHop: true)
-    guard head.arrive(at: target, in: own, on: worker) == nil, rules.apply(to: &head, isGRPC: terms.isGRPC) == nil else {
+    let targetState = target.isNew ? worker.state : state
+    let rules = HeadRules(manager: targetState.manager(at: target), isSecondHop: true)
+    // Both calls edit the head, and return nil unless they reject it.
+    guard head.arrive(at: target, in: targetState, on: worker) == nil, rules.apply(to: &head, isGRPC: terms.isGRPC) == nil
+    else {
       return fail(400, .downstreamProtocolError, .upstreamProtocolError)
     }
     rules.stripPort(from: &head, at: target.port)

@@ -142,21 +142,21 @@ struct ServiceCalls {
   ) -> ServiceCall? {
     // Connections and balancers are those of the latest state.
     let key = { state.snapshot.workloads[state.snapshot.localWorkloads[local].workload].key }
-    guard let own = state === worker.state ? local : worker.state.localWorkload(key: key()) else { return nil }
+    guard let latestLocal = state === worker.state ? local : worker.state.localWorkload(key: key()) else { return nil }
     let snapshot = worker.state.snapshot
     // Fall back to the call's own state, since the latest one may no longer reference the service.
-    let before = route ?? state.snapshot.localWorkloads[local].calledServices[service]
-    let found = before.flatMap { snapshot.clusters.index(named: state.snapshot.clusters.name($0), near: $0) }
-    let named = route == nil ? snapshot.localWorkloads[own].calledServices[service] : nil
-    guard let cluster = named ?? found else { return nil }
+    let oldIndex = route ?? state.snapshot.localWorkloads[local].calledServices[service]
+    let fallbackCluster = oldIndex.flatMap { snapshot.clusters.index(named: state.snapshot.clusters.name($0), near: $0) }
+    let latestCluster = route == nil ? snapshot.localWorkloads[latestLocal].calledServices[service] : nil
+    guard let cluster = latestCluster ?? fallbackCluster else { return nil }
     var request = request
-    let end = state.traces ? worker.spans.trace(&request, to: cluster) : nil
+    let endSpan = state.traces ? worker.spans.trace(&request, to: cluster) : nil
     let call = ServiceCall(worker) { answer in
-      end?(answer)
+      endSpan?(answer)
       then(answer)
     }
-    let workload = snapshot.localWorkloads[own].workload
-    call.begin(request, to: cluster, from: ClusterCall.Source(local: own, workload: workload))
+    let workload = snapshot.localWorkloads[latestLocal].workload
+    call.begin(request, to: cluster, from: ClusterCall.Source(local: latestLocal, workload: workload))
     return call
   }
 

@@ -19,6 +19,7 @@ final class CompressionFilter: BuiltinFilter {
     if fitting.isEmpty { return nil }
     CompressibleResponse.addVary(to: &head.headers)
     guard let library = accepted.choose(among: fitting.filter(\.library.isInstalled))?.library else {
+      // Count the responses that would have been compressed if every library were installed.
       if fitting.contains(where: { !$0.library.isInstalled }), accepted.choose(among: fitting) != nil {
         counts.lackingLibrary += 1
       }

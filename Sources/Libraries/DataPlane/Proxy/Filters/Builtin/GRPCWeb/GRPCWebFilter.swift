@@ -9,6 +9,7 @@ final class GRPCWebFilter: BuiltinFilter {
   private static let text = Array("application/grpc-web-text".utf8)
 
   private let isText: Bool
+  /// The message format at the end of the content type, such as `+proto`; empty if the client names none.
   private let suffix: [UInt8]
   /// Leftover base64 characters that do not yet form a group of four.
   private var digits: [UInt8] = []
@@ -47,6 +48,7 @@ final class GRPCWebFilter: BuiltinFilter {
     body.removeAll(keepingCapacity: true)
     let text = digits
     var start = 0
+    // Decode up to each group of four that ends in padding, and finally up to the last complete group.
     for end in stride(from: 4, through: text.count, by: 4)
     where text[end - 1] == UInt8(ascii: "=") || end + 4 > text.count {
       guard let bytes = Base64.decode(text.span.extracting(start..<end)) else { throw MessageError(.malformedBase64) }
