@@ -29,7 +29,8 @@ extension CircuitBreakers {
     return cause
   }
 
-  /// (ejected + 1) / hosts must stay within the limit, so 10 % ejects nothing below ten hosts.
+  /// Counts one more ejection, if the policy has room for it: (ejected + 1) / hosts must stay within the limit, so 10 % ejects
+  /// nothing below ten hosts.
   private func takeEjection(_ policy: OutlierPolicy, hosts: Int) -> Bool {
     let count = ejected.wrappingAdd(1, ordering: .relaxed).newValue
     if count * 100 <= policy.maxEjectionPercent * hosts { return true }
@@ -48,13 +49,17 @@ extension CircuitBreakers {
     guard nextSweep.compareExchange(expected: due, desired: next, ordering: .relaxed).exchanged else { return }
     let intervals = Int(clamping: 1 + (now.nanoseconds - due) / step)
     // Without a policy, clear ejections: an in-flight request may eject a host after outlier detection was removed.
-    for host in hosts where policy == nil ? host.forgetOutliers() : host.sweep(at: now, intervals: intervals) {
+    for host in hosts {
+      let hasEjectionEnded: Bool = policy == nil ? host.forgetOutliers() : host.sweep(at: now, intervals: intervals)
+      guard hasEjectionEnded else { continue }
       ejected.wrappingSubtract(1, ordering: .relaxed)
       changed()
     }
     if let policy, let limit = policy.failurePercentage { ejectFailing(hosts, policy, limit, at: now) }
   }
 
+  /// Ejects the hosts whose errors in the past interval reach `limit` percent, if enough hosts have had enough
+  /// requests to judge.
   private func ejectFailing(_ hosts: [SharedHost], _ policy: OutlierPolicy, _ limit: Int, at now: Instant) {
     let busy = hosts.map { ($0, $0.takeShare()) }.filter { $0.1.results >= TrafficLimits.failureShareRequestsMin }
     guard busy.count >= TrafficLimits.failureShareHostsMin else { return }

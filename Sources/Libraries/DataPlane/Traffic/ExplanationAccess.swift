@@ -121,6 +121,7 @@ extension Explanation {
       for reason in token.reasons { add("token", reason) }
       for (name, value) in token.claims.sorted(by: { $0.key < $1.key }) { add("claim", "\(name): \(value)") }
     }
+    // A nil answer is a place without policies, which allows the request.
     guard !mayGoElsewhere, let first = answers.first.flatMap(\.self), answers.allSatisfy({ $0?.isAllowed == false }) else {
       return
     }

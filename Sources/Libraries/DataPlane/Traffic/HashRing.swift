@@ -90,8 +90,10 @@ struct MaglevTable: Sendable {
     // Sort by key, so that the table does not depend on the order of the endpoint list.
     let order = keys.indices.sorted { keys[$0] < keys[$1] }
     let heaviest = Double(weights.max() ?? 1)
+    // Each endpoint's permutation begins at `next`, and advances by `skip`.
     var next = keys.map { Int(splitMix64($0) % UInt64(size)) }
     let skip = keys.map { Int(splitMix64($0 ^ 0x6D61_676C_6576) % UInt64(size - 1)) + 1 }
+    // The weighted round in which each endpoint may claim its next entry.
     var turn = weights.map { _ in 0.0 }
     var filled = 0
     var round = 0.0

@@ -104,6 +104,8 @@ public final class LoadBalancer {
 
   // MARK: Choosing
 
+  /// Takes the session's endpoint if it is fit. Otherwise it chooses a priority level, and there an endpoint: by the request's
+  /// hash if the policy has one, or else by the algorithm, avoiding the endpoints of earlier attempts.
   public func pick(_ request: PickRequest, now: Instant, random: inout SeededGenerator) -> Pick {
     if discovery == .originalDestination || (hosts.isEmpty && policy.algorithm == .passthrough) { return .originalDestination }
     refresh(at: now)
@@ -112,13 +114,13 @@ public final class LoadBalancer {
     if let preferred = request.preferred, !request.tried.contains(preferred), let host = fitHost(preferred) {
       return picked(host)
     }
-    let sticky = hashing == nil ? nil : request.hash
+    let stickyHash = hashing == nil ? nil : request.hash
     var level = 0
     if levels.levels.count > 1 {
-      level = levels.level(taking: Int(sticky.map { $0 % 100 } ?? random.below(100)))
+      level = levels.level(taking: Int(stickyHash.map { $0 % 100 } ?? random.below(100)))
       if request.prefersRemote, !request.tried.isEmpty { level = min(level + 1, levels.levels.count - 1) }
     }
-    if let sticky, let host = stickyHost(sticky, level: level) { return picked(host) }
+    if let stickyHash, let host = stickyHost(stickyHash, level: level) { return picked(host) }
     var host = choose(in: level, &random)
     if !request.tried.isEmpty { host = avoid(request.tried, host, level: level, &random) }
     return picked(host)
@@ -169,12 +171,14 @@ public final class LoadBalancer {
   private func leastRequest(_ level: PriorityLevels.Level, _ random: inout SeededGenerator) -> Int {
     let first = level.member(at: random.below(level.totalWeight))
     let firstWeight = level.weight(at: first)
+    // The second draw skips the first endpoint's range of weight.
     var point = random.below(level.totalWeight - firstWeight)
     if point >= level.start(at: first) { point += firstWeight }
     let second = level.member(at: point)
-    let a = UInt64(hosts[level.members[first]].active) &* level.weight(at: second)
-    let b = UInt64(hosts[level.members[second]].active) &* firstWeight
-    return b < a ? second : first
+    // Compare requests per weight without dividing, by multiplying each count with the other's weight.
+    let firstLoad = UInt64(hosts[level.members[first]].active) &* level.weight(at: second)
+    let secondLoad = UInt64(hosts[level.members[second]].active) &* firstWeight
+    return secondLoad < firstLoad ? second : first
   }
 
   /// Picks a host not yet tried: a few more draws, then any that is left, nearest priority first. Falls back to `drawn`.

@@ -65,10 +65,10 @@ public struct LoadTable: Sendable {
     while cells.count > clusters.count { cells.removeLast() }
     // Match clusters at unchanged indices first: names can repeat, as different clients of a destination may have different
     // rules.
-    let known = visited.map { index in leftOver.isEmpty ? nil : leftOver.take(index, clusters.name(index)) }
+    let entriesAtSameIndex = visited.map { index in leftOver.isEmpty ? nil : leftOver.take(index, clusters.name(index)) }
     for (place, index) in visited.enumerated() {
       let name = clusters.name(index)
-      let entry = known[place] ?? (leftOver.isEmpty ? nil : leftOver.take(name))
+      let entry = entriesAtSameIndex[place] ?? (leftOver.isEmpty ? nil : leftOver.take(name))
       let cell =
         entry.map { Cell(Entry(clusters[index], $0.load, after: $0.members, now: now)) }
         ?? Self.uncalled(clusters.ifInUse(index), after: old?.cell(at: index, named: name), now: now)
@@ -159,7 +159,10 @@ final class ClusterMembers: Sendable {
       return
     }
     let hosts = Self.hosts(cluster, after: before?.hosts, now: now)
-    for (host, endpoint) in zip(hosts, cluster.endpoints) where host.adopt(endpoint.health, at: now) { load.changed() }
+    for (host, endpoint) in zip(hosts, cluster.endpoints) {
+      let isEligibleAgain: Bool = host.adopt(endpoint.health, at: now)
+      if isEligibleAgain { load.changed() }
+    }
     if before != nil { load.recountEjections(hosts) }
     made = Mutex(Made(hosts: hosts, hashing: HashTable.of(cluster, after: before?.hashing)))
   }

@@ -51,6 +51,7 @@ struct PriorityLevels {
     ranks.panic(below: minHealthPercent)
     isPanicking = ranks.all.contains(where: \.isPanicking)
     if ranks.isEmpty { ranks.useUnreachable(endpoints, hosts) }
+    // Hosts that rest after a failed connection are left out. The levels expire when the first rest ends.
     let resting = Set(
       ranks.all.flatMap(\.usable).filter { index in
         guard let until = hosts[index].rest(at: now) else { return false }
@@ -73,14 +74,14 @@ struct PriorityLevels {
   /// Each priority takes what the nearer ones cannot; if all together cannot take everything, they share in proportion (Envoy,
   /// "priority levels").
   private mutating func spreadShares() {
-    let able = min(100, levels.reduce(0) { $0 + $1.share })
-    guard able > 0 else {
+    let totalCapacity = min(100, levels.reduce(0) { $0 + $1.share })
+    guard totalCapacity > 0 else {
       if !levels.isEmpty { levels[0].share = 100 }
       return
     }
     var left = 100
     for index in levels.indices {
-      let share = min(left, levels[index].share * 100 / able)
+      let share = min(left, levels[index].share * 100 / totalCapacity)
       levels[index].share = share
       left -= share
     }
@@ -131,8 +132,8 @@ private struct Ranks {
   /// Below the threshold a priority ignores health, unless all priorities together can take the whole load; when every
   /// priority does, the load is spread by their sizes (Envoy, "panic threshold").
   mutating func panic(below percent: Int) {
-    let able = min(100, all.reduce(0) { $0 + $1.load })
-    guard percent > 0, able < 100 else { return }
+    let totalCapacity = min(100, all.reduce(0) { $0 + $1.load })
+    guard percent > 0, totalCapacity < 100 else { return }
     for rank in all.indices where all[rank].usable.count * 100 < percent * all[rank].present.count {
       all[rank].isPanicking = true
       all[rank].usable = all[rank].present

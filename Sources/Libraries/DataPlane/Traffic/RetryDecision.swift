@@ -113,6 +113,8 @@ public enum RetryDecision: Hashable, Sendable {
     self = Self.decide(input, random: &random)
   }
 
+  /// Tries the remedies in this order: another connection, another endpoint for a request that was never processed, and last a
+  /// retry by the policy. Only that one counts against the policy's attempts and the retry budget.
   private static func decide(_ input: RetryInput, random: inout SeededGenerator) -> RetryDecision {
     if input.hasResponseBegun { return .giveUp(.responseBegun) }
     guard input.canReplayBody else { return .giveUp(.bodyNotReplayable) }
@@ -124,6 +126,7 @@ public enum RetryDecision: Hashable, Sendable {
     let isCounted = input.isSent && policy?.conditions.contains(.reset) == true
     // A write that went to another node may still run there, so an operator's own policy decides about it.
     let mayRunLate = input.isSent && !input.isSafe && (input.outcome == .nodeLost || input.isBetweenSites)
+    // A policy counts as the default if it has conditions that no operator has written.
     let isDefault = policy?.implied.isEmpty == false
     if isConnectionsFault, isHarmless, !isCounted, !mayRunLate || isDefault { return .reconnect }
     let isRetriedAnyway = policy.map { $0.lists(input, in: $0.conditions) && input.retriesDone < $0.attempts } ?? false

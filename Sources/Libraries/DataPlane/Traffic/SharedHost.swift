@@ -22,6 +22,9 @@ public enum EjectionCause: String, Hashable, Sendable, Codable {
 ///
 /// Every field is a relaxed atomic, because each is a count or a moment that is true by itself; a request takes no lock.
 public final class SharedHost: Sendable {
+  /// The counters of consecutive failures.
+  private enum Counter { case serverErrors, gatewayErrors, localFailures }
+
   public let key: UInt64
   /// The number of requests in flight.
   private let requests = Atomic<Int>(0)
@@ -71,7 +74,7 @@ public final class SharedHost: Sendable {
   }
 
   private func endEjection() -> Bool {
-    for counter in 0..<3 { clear(counter) }
+    clearCounters()
     return ejectedUntil.exchange(0, ordering: .relaxed) != 0
   }
 
@@ -98,30 +101,31 @@ public final class SharedHost: Sendable {
 
   /// Counts a result. If a counter reaches its threshold, resets it and returns the ejection cause.
   ///
-  /// The counters are numbered: 0 for server errors, 1 for gateway errors and 2 for failures of local origin.
+  /// A failure without a response counts as both a server error and a gateway error, unless the policy counts
+  /// such failures apart.
   func record(_ result: HostResult, _ policy: OutlierPolicy, at now: Instant) -> EjectionCause? {
     if policy.failurePercentage != nil, result != .nodeSilent { note(result, policy) }
     switch result {
     case .nodeSilent: return nil
     case .response(let status):
-      clear(2)
+      clear(.localFailures)
       let isListed = policy.errorCodes.isEmpty || policy.errorCodes.contains(status)
       if isListed, (502...504).contains(status) {
-        if reaches(1, policy.consecutiveGatewayErrors) { return .consecutiveGatewayErrors }
+        if reaches(.gatewayErrors, policy.consecutiveGatewayErrors) { return .consecutiveGatewayErrors }
       } else {
-        clear(1)
+        clear(.gatewayErrors)
       }
       guard policy.errorCodes.isEmpty ? status >= 500 : isListed else {
-        clear(0)
+        clear(.serverErrors)
         return nil
       }
-      return reaches(0, policy.consecutive5xx) ? .consecutive5xx : nil
+      return reaches(.serverErrors, policy.consecutive5xx) ? .consecutive5xx : nil
     case .connectFailed, .localOriginFailure:
       if let limit = policy.consecutiveLocalOriginFailures {
-        return reaches(2, limit) ? .consecutiveLocalOriginFailures : nil
+        return reaches(.localFailures, limit) ? .consecutiveLocalOriginFailures : nil
       }
-      let isGatewayLimit = reaches(1, policy.consecutiveGatewayErrors)
-      if reaches(0, policy.consecutive5xx) { return .consecutive5xx }
+      let isGatewayLimit = reaches(.gatewayErrors, policy.consecutiveGatewayErrors)
+      if reaches(.serverErrors, policy.consecutive5xx) { return .consecutive5xx }
       return isGatewayLimit ? .consecutiveGatewayErrors : nil
     }
   }
@@ -143,23 +147,29 @@ public final class SharedHost: Sendable {
   }
 
   /// Increments a counter of consecutive failures. If it reaches the limit, resets it and returns true.
-  private func reaches(_ counter: Int, _ limit: Int?) -> Bool {
+  private func reaches(_ counter: Counter, _ limit: Int?) -> Bool {
     let count = withCounter(counter) { $0.wrappingAdd(1, ordering: .relaxed).newValue }
     guard let limit, limit > 0, count >= limit else { return false }
     clear(counter)
     return true
   }
 
+  private func clearCounters() {
+    clear(.serverErrors)
+    clear(.gatewayErrors)
+    clear(.localFailures)
+  }
+
   /// Resets a counter only if it is non-zero, so that a healthy host's cache line is not invalidated.
-  private func clear(_ counter: Int) {
+  private func clear(_ counter: Counter) {
     withCounter(counter) { if $0.load(ordering: .relaxed) != 0 { $0.store(0, ordering: .relaxed) } }
   }
 
-  private func withCounter<Result>(_ counter: Int, _ body: (borrowing Atomic<Int>) -> Result) -> Result {
+  private func withCounter<Result>(_ counter: Counter, _ body: (borrowing Atomic<Int>) -> Result) -> Result {
     switch counter {
-    case 0: body(serverErrors)
-    case 1: body(gatewayErrors)
-    default: body(localFailures)
+    case .serverErrors: body(serverErrors)
+    case .gatewayErrors: body(gatewayErrors)
+    case .localFailures: body(localFailures)
     }
   }
 
@@ -171,7 +181,7 @@ public final class SharedHost: Sendable {
     let until = max(1, (now + time).nanoseconds)
     guard ejectedUntil.compareExchange(expected: 0, desired: until, ordering: .relaxed).exchanged else { return false }
     ejections.wrappingAdd(1, ordering: .relaxed)
-    for counter in 0..<3 { clear(counter) }
+    clearCounters()
     return true
   }
 

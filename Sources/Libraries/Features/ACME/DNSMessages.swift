@@ -71,6 +71,8 @@ public enum DNSRequest {
     stamp.uint16(UInt16(truncatingIfNeeded: now >> 32))
     stamp.uint32(UInt32(truncatingIfNeeded: now))
     stamp.uint16(fudge)
+    // The MAC covers the message, the key's name, class and TTL, the stamp, and an empty error and "other data"
+    // (RFC 8945 4.3.3).
     let code = signer.authenticate([unsigned, owner, numbers(anyClass, 0, 0), stamp.bytes, numbers(0, 0)].flatMap(\.self))
     let data = [stamp.bytes, numbers(UInt16(code.count)), code, numbers(id, 0, 0)].flatMap(\.self)
     let record = [owner, numbers(signatureType, anyClass, 0, 0, UInt16(data.count)), data].flatMap(\.self)
@@ -144,10 +146,12 @@ public struct DNSReply: Hashable, Sendable {
   private mutating func read(_ reader: inout ByteReader, in bytes: [UInt8], isAnswer: Bool) throws(ByteError) {
     let name = try Self.name(&reader, in: bytes)
     let number = try reader.uint16()
+    // Skip the class and the TTL.
     _ = try reader.bytes(count: 6)
     let content = try reader.bytes(count: Int(try reader.uint16()))
     var data = ByteReader(content)
     if number == DNSRequest.signatureType {
+      // Before a TSIG record's error come the algorithm, the time and fudge, the MAC with its length, and the original ID.
       _ = try Self.name(&data, in: bytes)
       _ = try data.bytes(count: 8)
       _ = try data.bytes(count: Int(try data.uint16()) + 2)
@@ -164,7 +168,8 @@ public struct DNSReply: Hashable, Sendable {
     records.append(Record(name: name, type: type, value: value))
   }
 
-  /// In lower case, without the root's dot. A name has at most 127 labels, which also ends a circle of pointers.
+  /// Reads a name that may be compressed, and returns it in lower case without the root's dot. `reader` stops behind the first
+  /// pointer. A name has at most 127 labels, which also ends a circle of pointers.
   private static func name(_ reader: inout ByteReader, in message: [UInt8]) throws(ByteError) -> String {
     var labels: [String] = []
     var cursor = reader

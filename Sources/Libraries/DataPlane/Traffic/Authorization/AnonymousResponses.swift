@@ -21,6 +21,7 @@ extension AuthorizationPolicies {
 extension AuthorizationPolicies {
   /// Whether some condition tests the address of the client.
   public var testsClientAddress: Bool {
+    // Leaving out the conditions on addresses makes a difference only if there are some.
     let unchanged: AuthorizationPolicies = known(but: { _ in false }, isWide: true)
     return known(but: { [.sourceAddress, .remoteAddress].contains($0.attribute) }, isWide: true) != unchanged
   }

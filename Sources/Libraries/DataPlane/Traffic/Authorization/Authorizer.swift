@@ -69,6 +69,8 @@ public final class Authorizer: Sendable {
       }
   }
 
+  /// A matching DENY rule refuses the call. Otherwise each list of ALLOW rules must have a match, and a peer from a guest site
+  /// must also match a rule that names it.
   private func evaluate(_ facts: PolicyAttributes, _ request: (some RequestView)?) -> Decision {
     withBytes(request) { bytes in
       var evaluation = RuleEvaluation(facts: facts, request: request, allows: false)
@@ -108,6 +110,7 @@ extension AuthorizationRuleIndex {
     return selection
   }
 
+  /// Nil if the index alone cannot tell.
   fileprivate func hasMatch(_ peer: PeerIdentity?, path: Span<UInt8>, method: Span<UInt8>) -> Bool? {
     var selection = selection(for: peer)
     select(path: path, method: method, in: &selection)

@@ -120,21 +120,22 @@ struct TokenAuthentication: Sendable {
     return rules.contains { $0.terms.issuer == nil || $0.terms.issuer == issuer }
   }
 
+  /// Checks a token against a rule. A cached token skips parsing and the signature, but never the issuer, times and audience.
   private static func verify(
     _ text: [UInt8], by rule: Rule, at now: UInt64, _ verified: inout VerifiedTokens
   ) throws(TokenError) -> VerifiedToken {
-    let known = rule.keys.flatMap { verified.token(text, verifiedBy: $0) }
-    let token = if let known { known.token } else { try JSONWebToken(parsing: text) }
+    let cached = rule.keys.flatMap { verified.token(text, verifiedBy: $0) }
+    let token = if let cached { cached.token } else { try JSONWebToken(parsing: text) }
     if let issuer = rule.terms.issuer, token.issuer != issuer { throw .issuer }
     try token.checkTimes(at: now)
     let audiences = rule.terms.audiences
-    if !audiences.isEmpty, !token.audiences.contains(where: { own in audiences.contains { isSame($0, own) } }) {
+    if !audiences.isEmpty, !token.audiences.contains(where: { claimed in audiences.contains { isSame($0, claimed) } }) {
       throw .audience
     }
     let spaceDelimited = rule.terms.spaceDelimitedClaims
-    if let known, known.claims.isRead(withSpacesIn: spaceDelimited) { return known }
+    if let cached, cached.claims.isRead(withSpacesIn: spaceDelimited) { return cached }
     guard let keys = rule.keys else { throw .noKeySet }
-    if known == nil {
+    if cached == nil {
       do throws(TokenError) { try token.checkSignature(by: keys) } catch {
         if error == .noKey { verified.note(lackOfKeyIn: rule.terms.keys) }
         throw error
@@ -161,6 +162,7 @@ struct TokenAuthentication: Sendable {
     return a == b || core(a) == core(b)
   }
 
+  /// Copies the encoded payload and single claims into the headers that the rule names, up to a limit on their total size.
   private static func tell(_ claims: JSONValue, encoded: @autoclosure () -> [UInt8], by rule: Rule, in head: inout RequestHead)
   {
     if let name = rule.payloadField { head.headers.set(name, encoded()) }

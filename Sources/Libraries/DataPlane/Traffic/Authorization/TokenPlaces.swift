@@ -77,6 +77,7 @@ extension TokenRule.Location {
     }
   }
 
+  /// The index after the next occurrence of `prefix`. At the start of the text, the prefix `Bearer` matches in any letter case.
   private static func end(of prefix: [UInt8], in text: Span<UInt8>, from position: Int) -> Int? {
     var start = position
     while start + prefix.count <= text.count {

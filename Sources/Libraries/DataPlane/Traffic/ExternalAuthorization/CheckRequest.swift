@@ -55,6 +55,9 @@ public struct CheckRequest: Sendable {
     self.time = time
   }
 
+  /// The message's only field is an `AttributeContext`. Of its fields, these are written: 1 `source`, 2
+  /// `destination`, 4 `request` (with 1 `time` and 2 `http`), 10 `context_extensions`, 11 `metadata_context`,
+  /// which stays empty, and 12 `tls_session`.
   public var encoded: [UInt8] {
     var message = ProtobufWriter()
     message.write(1) { attributes in
@@ -156,6 +159,7 @@ private func repaired(_ text: [UInt8]) -> [UInt8] {
 }
 
 extension ProtobufWriter {
+  /// An `AttributeContext.Peer`: 1 `address`, which wraps a `SocketAddress`, and 4 `principal`.
   fileprivate mutating func write(_ peer: CheckRequest.Peer) {
     write(1) { address in
       address.write(1) { socket in

@@ -44,6 +44,7 @@ public enum CheckResponse: Sendable, Equatable {
     public init() {}
   }
 
+  /// Reads the fields 1 `status`, 2 `denied_response`, 3 `ok_response` and 5 `error_response`. The status's gRPC code 0 allows.
   public init(parsing bytes: ArraySlice<UInt8>) throws(ProtobufError) {
     var code: UInt64 = 0
     var denied: Answer?
@@ -137,6 +138,8 @@ extension CheckResponse.Field {
     self.init(name: name, value: value)
   }
 
+  /// The name and value of a `HeaderValue` or `QueryParameter`. A header's value is either text (field 2) or
+  /// raw bytes (field 3).
   static func pair(_ reader: ProtobufReader, lowercasesName: Bool) throws(ProtobufError) -> ([UInt8], [UInt8]) {
     var name: [UInt8] = []
     var value: [UInt8] = []

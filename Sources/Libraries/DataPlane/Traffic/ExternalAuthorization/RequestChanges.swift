@@ -58,6 +58,7 @@ extension CheckResponse.Field {
     headers.add(known, value)
   }
 
+  /// Whether the field is to be written. `addIfAbsent` and `overwriteIfPresent` depend on the headers that are there.
   fileprivate func isDue(in headers: HeaderBlock) -> Bool {
     if action == .append || action == .overwrite { return true }
     // Pseudo-headers have no `HeaderName`, and are always present.

@@ -17,6 +17,7 @@ extension Explanation {
     }
     let login = logins[index]
     if let problem = login.problem {
+      // A negative index is one of the stand-ins of `GatewayLogins`, which belong to no policy.
       let subject = index < 0 ? "no login can be passed" : "the login of SecurityPolicy \(login.policy) cannot work"
       verdict = Verdict(kind: .denied, sentence: "\(subject): \(problem)", status: 500, flags: "-")
       return false

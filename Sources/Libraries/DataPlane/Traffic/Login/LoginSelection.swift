@@ -7,6 +7,7 @@ public struct LoginSelection {
   private let logins: GatewayLogins
   /// The routes of the request's virtual host.
   private let routes: [Route]
+  /// The index in `routes` of the route that the request has matched; nil if there is none.
   private let position: Int?
   private let host: String
   /// The login that the request has to pass.
@@ -51,9 +52,13 @@ public struct LoginSelection {
     return login(of: nil) ?? routes.filter(\.matchesClaims).compactMap(login(of:)).first { !logins.guests.contains($0) }
   }
 
+  /// Takes account of the routes that variants of the path would match. If the request needs no login so far,
+  /// it needs the first one that such a route demands. The path is ambiguous if they demand a further login, or
+  /// forward otherwise than its own route.
   private mutating func add(_ others: OtherRoutes, beside own: Route) {
     if others.isEmpty { return }
     let passed: Int? = required
+    // nil stands for a variant that matches no route.
     let all: [Route?] = others.references.map { routes[$0.route] } + (others.leavesRoutes ? [nil] : [])
     for other in all {
       guard let demanded = login(of: other), demanded != passed else { continue }
@@ -64,6 +69,8 @@ public struct LoginSelection {
     }
   }
 
+  /// Whether the request may lie in one of `logins.closedPlaces`. A place does not apply to a request that has to pass the
+  /// login of the place's own policy. A path that the application may read differently counts as lying under every prefix.
   private func isClosed(_ head: RequestHead) -> Bool {
     let name: String = head.headers.text(head.host).lowercased()
     let path: [UInt8] = head.headers.copy(head.path).map(ASCII.lowercased)
@@ -73,8 +80,10 @@ public struct LoginSelection {
     let policy: String? = required.map { logins[$0].policy }
     let namespace: String? = position.flatMap { routes[$0].origin?.namespace }
     return logins.closedPlaces.contains { place in
-      place.covers(host: name) && (policy == nil || place.policy != policy) && (place.namespace ?? namespace) == namespace
-        && (!isPlain || place.prefixes.contains { path.starts(with: $0) })
+      let passesLoginOfPlace: Bool = policy != nil && place.policy == policy
+      let coversNamespace: Bool = place.namespace == nil || place.namespace == namespace
+      guard place.covers(host: name), !passesLoginOfPlace, coversNamespace else { return false }
+      return !isPlain || place.prefixes.contains { path.starts(with: $0) }
     }
   }
 

@@ -15,6 +15,8 @@ public struct DNSQuestion: Hashable, Sendable {
 
   /// Returns nil unless the message is a standard query, for example for an UPDATE or a query of class CHAOS.
   public init?(_ message: [UInt8]) {
+    // The header has six 16-bit words: the ID, the flags, and the counts of questions, answers, authority and additional
+    // records. A standard query has opcode 0, one question and no answer.
     guard Self.isRequest(message), message[2] & 0x78 == 0 else { return nil }
     func word(_ at: Int) -> UInt16 { UInt16(message[at]) << 8 | UInt16(message[at + 1]) }
     guard word(4) == 1, word(6) == 0 else { return nil }
@@ -34,6 +36,7 @@ public struct DNSQuestion: Hashable, Sendable {
       }
       at += length
     }
+    // The type and the class follow the name. Class 1 is the Internet.
     guard at + 4 <= message.count, word(at + 2) == 1 else { return nil }
     self.name = String(decoding: name, as: UTF8.self)
     kind = DNSRecord.Kind(word(at))
@@ -58,6 +61,7 @@ public struct DNSQuestion: Hashable, Sendable {
   /// The same question for another name.
   public func query(for other: String, _ otherKind: DNSRecord.Kind? = nil) -> [UInt8] {
     let number = (otherKind ?? kind).number
+    // The same ID and RD bit, one question, and one additional record for OPT.
     let header = [asked[0], asked[1], asked[2] & 1, 0, 0, 1, 0, 0, 0, 0, 0, 1]
     return header + DNSRecord.wire(other) + [UInt8(number >> 8), UInt8(number & 0xFF)] + Array(asked.suffix(2)) + Self.opt
   }
@@ -113,6 +117,7 @@ public struct DNSQuestion: Hashable, Sendable {
 
   /// The SOA record that sets the negative-caching TTL (RFC 2308, 3).
   private static let authority: [UInt8] = {
+    // Serial, refresh, retry, expire and minimum TTL, each widened to 32 bits below.
     let times: [UInt16] = [1, 3600, 600, 43_200, UInt16(NameLimits.unknownSeconds)]
     let data = DNSRecord.questionName + DNSRecord.questionName + times.flatMap { [0, 0] + DNSRecord.wire($0) }
     return DNSRecord(.soa, seconds: NameLimits.unknownSeconds, data: data).wire

@@ -37,6 +37,12 @@ public struct MeshZone: Sendable {
     answer(to: name, kind, shortened: searchDomains.compactMap { name.without(domain: $0) }, aliases: 0)
   }
 
+  /// Answers from the first of `name` and its shortened forms that the mesh knows, or else from a wildcard ServiceEntry. Any
+  /// other name is unknown if it lies in the mesh's zone, and goes upstream if not.
+  ///
+  /// - Parameters:
+  ///   - shortened: the name without each search domain that it ends in.
+  ///   - aliases: the number of CNAMEs followed so far.
   private func answer(to name: String, _ kind: DNSRecord.Kind, shortened: [String], aliases: Int) -> NameAnswer {
     for candidate in [name] + shortened {
       guard let node = node(candidate, kind) else { continue }
@@ -106,17 +112,19 @@ public struct MeshZone: Sendable {
     return found
   }
 
+  /// The records of a service's name: an ExternalName's target, a headless service's endpoints, or else the service's
+  /// addresses. The workload's route table (`routed`) and the mesh's DNS data (`listed`) may each know the service.
   private func service(_ name: String, _ kind: DNSRecord.Kind) -> Node? {
     let routed = routedService(name)
-    let own = named(name)
-    if let own, let target = own.service.externalName {
+    let listed = named(name)
+    if let listed, let target = listed.service.externalName {
       if let address = AddressForm.parse(target), routed == nil { return Node(records: Self.records([address])) }
       // A service with ports must resolve to its virtual address, so that the mesh's routes and policies apply.
-      let isCarried = routed?.host == own.host && routed?.address.isEmpty == false && kind.leadsToAddresses
+      let isCarried = routed?.host == listed.host && routed?.address.isEmpty == false && kind.leadsToAddresses
       if !isCarried { return Node(alias: target) }
     }
     guard let routed else {
-      return own.map { endpoints(of: $0.service) ?? Node(records: Self.records($0.service.addresses.parsed)) }
+      return listed.map { endpoints(of: $0.service) ?? Node(records: Self.records($0.service.addresses.parsed)) }
     }
     if let node = names.services[routed.host].flatMap(endpoints) { return node }
     if routed.address.isEmpty { return nil }
@@ -197,6 +205,8 @@ public struct MeshZone: Sendable {
     return spellings.parsed.first.map { Node(records: Self.records([$0])) }
   }
 
+  /// The PTR records of the services and instances at an address. Without any, a virtual address has no name, and a real one is
+  /// left to the upstream servers.
   private func pointer(to address: [UInt8]) -> Node? {
     let isVirtual = AddressBlock.virtual.contains { $0.contains(address) }
     var hosts: [String] = []

@@ -34,6 +34,7 @@ private struct PastRequestRing: Sendable {
   private var requests: [Shared<PastRequest>?] = []
   /// Hashes of the request and trace IDs, which keep a search among thousands fast.
   private var keys: [(id: Int, trace: Int)] = []
+  /// The index of the oldest request. The slots before it are empty.
   private var first = 0
   private(set) var bytes = 0
 
@@ -60,10 +61,11 @@ private struct PastRequestRing: Sendable {
   /// The newest first.
   func latest(_ question: PastRequestQuestion) -> [PastRequest] {
     var found: [PastRequest] = []
-    let id = question.id.map { ($0.hashValue, Optional($0).hashValue) }
-    let oldest = id == nil ? max(first, requests.count - PastRequestLimits.searchedMax) : first
+    // The wanted ID may be a request's or a trace's. `trace` is optional, and so hashes differently.
+    let hashes = question.id.map { (id: $0.hashValue, trace: Optional($0).hashValue) }
+    let oldest = hashes == nil ? max(first, requests.count - PastRequestLimits.searchedMax) : first
     for index in stride(from: requests.count - 1, through: oldest, by: -1) {
-      if let id, keys[index].id != id.0, keys[index].trace != id.1 { continue }
+      if let hashes, keys[index].id != hashes.id, keys[index].trace != hashes.trace { continue }
       guard let request = requests[index]?.value, question.fits(request) else { continue }
       found.append(request)
       if found.count == question.limit { break }

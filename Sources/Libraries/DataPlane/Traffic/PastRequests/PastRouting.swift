@@ -15,6 +15,8 @@ extension PastRequest.Routing {
     self.init(cluster: cluster)
     var context = context
     context.claims = claims
+    // If no route has matched, point past the virtual host's last route, so that all its rules count as reached
+    // and none as deciding.
     let place =
       plan.route
       ?? Router.find(request, context, in: table).flatMap { found in
@@ -53,6 +55,7 @@ extension PastRequest.Routing {
     destinationRule = cluster.destinationRule
     let reports = balancer?.reports(at: now) ?? []
     let chosen = endpoint?.key
+    // Why each endpoint is unfit; nil for a fit one.
     let states = cluster.endpoints.map { endpoint -> String? in
       var report = reports.first { $0.key == endpoint.key }
       // Hide the chosen endpoint's cooldown, which this very request caused.

@@ -17,6 +17,9 @@ public struct OtherRoutes {
 
   public var isEmpty: Bool { references.isEmpty && !leavesRoutes }
 
+  /// Routes each variant of the path. If the variants cannot all be listed, or one climbs behind a rewrite, every route that
+  /// may share the application counts as reachable.
+  ///
   /// - Parameter own: the route that the request takes.
   public init(
     of head: RequestHead, on own: RouteReference, in table: RouteTable, isHTTPS: Bool, _ claims: VerifiedClaims? = nil
@@ -61,11 +64,13 @@ public struct OtherRoutes {
     }
   }
 
+  /// Whether the other route exposes its paths of the same application unchanged, so that climbing to them gains nothing.
   private func publishesAlike(_ other: RouteReference?) -> Bool {
     guard let route = other.map({ host.routes[$0.route] }) else { return false }
     return route.rewrite?.uri == nil && route.forwards(like: host.routes[own.route])
   }
 
+  /// Routes a copy of the request, whose path is set to one variant after another.
   private struct Search {
     var head: RequestHead
     let context: RequestContext

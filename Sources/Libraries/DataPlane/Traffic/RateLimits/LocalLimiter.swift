@@ -24,14 +24,16 @@ public final class LocalLimiter: Sendable {
     case refused(Admission.Refusal)
   }
 
-  /// Takes a token from each bucket of a request, the slowest first.
+  /// Takes a token from the bucket of each matching descriptor, the slowest first, and stops at an empty one. The default
+  /// bucket comes last, if no descriptor matches or the policy always uses it.
   public func count(_ descriptors: [RateLimitDescriptor] = [], at now: Instant, random: inout SeededGenerator) -> Verdict {
     guard Self.isChosen(policy.enabledPartsPerMillion, &random) else { return .passes([]) }
-    let own = descriptors.isEmpty ? [] : descriptors.compactMap(bucket).sorted { $0.tokensPerSecond < $1.tokensPerSecond }
-    var empty = own.first { !$0.take(at: now) }
-    if empty == nil, own.isEmpty || policy.alwaysTakesUsualToken, !usual.take(at: now) { empty = usual }
-    let fields = policy.addsRateLimitHeaders ? (empty ?? own.first ?? usual).statusFields(at: now) : []
-    guard empty != nil else { return .passes(fields) }
+    let matching = descriptors.isEmpty ? [] : descriptors.compactMap(bucket).sorted { $0.tokensPerSecond < $1.tokensPerSecond }
+    var emptyBucket = matching.first { !$0.take(at: now) }
+    let usesDefaultBucket: Bool = matching.isEmpty || policy.alwaysTakesUsualToken
+    if emptyBucket == nil, usesDefaultBucket, !usual.take(at: now) { emptyBucket = usual }
+    let fields = policy.addsRateLimitHeaders ? (emptyBucket ?? matching.first ?? usual).statusFields(at: now) : []
+    guard emptyBucket != nil else { return .passes(fields) }
     guard Self.isChosen(policy.enforcedPartsPerMillion, &random) else { return .passes(fields + policy.responseHeaders) }
     var refusal = Admission.Refusal(.rateLimited)
     refusal.answer.status = policy.status
@@ -44,6 +46,8 @@ public final class LocalLimiter: Sendable {
     ([usual] + buckets + byValue.withLock { $0.joined().map(\.bucket) }).allSatisfy { $0.isFull(at: now) }
   }
 
+  /// The bucket of the policy's descriptor with exactly these entries. Failing that, a descriptor with an empty value matches
+  /// any value, and has a bucket for each. The least recently used of those is evicted.
   private func bucket(of descriptor: RateLimitDescriptor) -> SharedTokenBucket? {
     if let index = policy.descriptors.firstIndex(where: { $0.entries == descriptor.entries }) { return buckets[index] }
     let open = policy.descriptors.firstIndex { written in

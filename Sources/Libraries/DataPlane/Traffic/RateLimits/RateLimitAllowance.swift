@@ -15,6 +15,7 @@ public final class RateLimitAllowance: Sendable {
   public let budget: [UInt8]
   public let limit: Int
   private let seconds: Int
+  /// The bits of a `Holding`.
   private let state: Atomic<UInt64>
   private let isAsking = Atomic(false)
   /// The size of the last quota grant. The next is requested when half of it is used.
@@ -26,12 +27,14 @@ public final class RateLimitAllowance: Sendable {
   /// Milliseconds on the node's clock before which an owner that has failed is not asked again.
   private let restsUntil = Atomic<UInt64>(0)
   private let ownersClock: Mutex<OwnersClock>
+  /// The latest grant, and the end of its window on this node's clock.
   private let last = Mutex<(endsAt: UInt64, loan: RateLimitLoan)?>(nil)
   private let alone = Mutex(Alone())
 
   /// Tracks the requests admitted in one window without the owner's knowledge, so that they can be reported.
   private struct Alone {
     var endsAt: UInt64 = 0
+    /// The fallback quota that the node gave itself for this window.
     var share = 0
     /// Requests admitted before the owner's last response, beyond the quota that it granted.
     var owed = 0
@@ -94,6 +97,8 @@ public final class RateLimitAllowance: Sendable {
     return returned
   }
 
+  /// Builds the request for more quota. Its `credit` reports what the node has used without a grant: the credit of a window
+  /// that has had no grant yet, and the requests that it has admitted alone.
   public func ask(at now: Instant, waiting: Int) -> QuotaRequest {
     let holding = current(Holding(bits: state.load(ordering: .acquiring)), at: now.milliseconds)
     let endsAt = holding.endsAt
@@ -115,6 +120,8 @@ public final class RateLimitAllowance: Sendable {
     return request
   }
 
+  /// Adds a grant to what is left of the window's quota. Requests that the owner does not know of are paid from the sum, and
+  /// what the sum cannot cover is reported with the next request.
   public func received(_ loan: RateLimitLoan, at now: Instant) {
     let endsAt = ownersClock.withLock { $0.end(of: loan, at: now.milliseconds) }
     // The grant arrived after its window had ended.
@@ -214,6 +221,7 @@ public final class RateLimitAllowance: Sendable {
   /// Compares window ends with a tolerance for clock skew and message delay.
   private func isSameWindow(_ a: UInt64, _ b: UInt64) -> Bool { max(a, b) - min(a, b) < UInt64(seconds) * 500 }
 
+  /// Updates the holding atomically. `body` runs again if another thread has changed the holding meanwhile.
   private func change(_ body: (inout Holding) -> Void) {
     var bits = state.load(ordering: .acquiring)
     while true {
@@ -252,7 +260,14 @@ private struct OwnersClock {
 /// An allowance's state, packed into one integer for atomic updates.
 private struct Holding {
   enum Source: UInt64 {
-    case owner, ownerWithoutMore, ownShare, nobody
+    /// The owner grants the quota, and may grant more.
+    case owner
+    /// The owner has made its last grant of this window.
+    case ownerWithoutMore
+    /// The owner is unreachable, and the node uses its fallback share.
+    case ownShare
+    /// The owner is unreachable, and the limit fails closed.
+    case nobody
 
     var outcomeWhenEmpty: RateLimitAllowance.Outcome {
       switch self {

@@ -23,6 +23,10 @@ public struct RateLimitLedger<Node: Hashable & Sendable>: Sendable {
 
   init(of keeper: Node) { self.keeper = keeper }
 
+  /// Charges what the node has used without a grant, and grants it a batch of the remaining budget. If nothing remains and
+  /// other nodes may have unused quota, the answer is to recall that first.
+  ///
+  /// - Parameter count: the number of nodes that share the budget.
   mutating func lend(_ request: QuotaRequest, to node: Node, among count: Int, mayRecall: Bool, at now: Int) -> Answer {
     turn(to: now, seconds: request.seconds)
     // Another node owned the budget until now, so continue from the total that the requester last saw.
@@ -36,6 +40,8 @@ public struct RateLimitLedger<Node: Hashable & Sendable>: Sendable {
       return .recall(Array(others))
     }
     let nodes = max(1, count)
+    // Batches shrink with the remaining budget, so that little lies unused. Waiting requests may raise one to
+    // the node's equal share.
     let batches = node == keeper ? RateLimitLimits.ownBatchesMin : RateLimitLimits.batchesMin
     let usual = min(rest / (2 * nodes), request.limit / batches)
     let batch = min(rest, max(1, usual, min(request.waiting, rest / nodes)), RateLimitLimits.batchMax)

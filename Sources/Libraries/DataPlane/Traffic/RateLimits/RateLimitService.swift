@@ -49,6 +49,8 @@ public struct RateLimitResponse: Sendable, Equatable {
 
   public init() {}
 
+  /// Reads the fields 1 `overall_code`, whose value 2 is `OVER_LIMIT`, 2 `statuses`, 3 and 4 with headers to
+  /// add, and 5 `raw_body`.
   public init(parsing bytes: ArraySlice<UInt8>) throws(ProtobufError) {
     var message = ProtobufReader(bytes)
     while let field = try message.next() {
@@ -72,7 +74,8 @@ public struct RateLimitResponse: Sendable, Equatable {
 }
 
 extension RateLimitResponse.DescriptorStatus {
-  /// Nil for a descriptor without a limit.
+  /// Reads the fields 2 `current_limit`, 3 `limit_remaining` and 4 `duration_until_reset`. Nil for a descriptor
+  /// without a limit.
   fileprivate init?(_ reader: ProtobufReader) throws(ProtobufError) {
     var limit: Int?
     self.init(limit: 0, seconds: 0)

@@ -41,6 +41,7 @@ public struct ConnectionReach: Sendable {
   /// When the SYN or the PING was sent that has had no answer.
   private var askedAt: Instant?
   private var unacknowledgedSince: Instant?
+  /// The next check is due within `shortestInterval`, so a new call need not bring it forward.
   private var isCheckNear: Bool = true
   private var checkDueAt: Instant?
 
@@ -79,6 +80,10 @@ public struct ConnectionReach: Sendable {
     checkDueAt = nil
   }
 
+  /// Decides what the connection does next. If an answer is needed and no PING is outstanding, the verdict says when to send
+  /// one. Otherwise it judges how long a PING or the kernel has waited beyond the round-trip time: the connection is first
+  /// late, then silent, and finally lost. It is silent and lost sooner if the peer's whole node is.
+  ///
   /// - Parameters:
   ///   - isAwaited: a call waits for the peer. Other connections are left to the kernel's keepalives, because TCP would
   ///     retransmit a lost PING ever more slowly, and stall the connection long after a cut has ended.
@@ -94,8 +99,10 @@ public struct ConnectionReach: Sendable {
     discountOwnStall(at: now)
     if askedAt == nil { peerReturn = nil }
     if let since = unacknowledgedSince, heardAt > since { unacknowledgedSince = nil }
+    // The peer's node has been silent for longer than the patience. It had been so for `lostAfter` when it counted as lost.
     let isPeerOverdue = peerLostAt.flatMap { lostAt in patience().map { now - lostAt + ReachLimits.lostAfter >= $0 } } ?? false
     if askedAt == nil, isAwaited || isPeerOverdue {
+      // The longer the peer has kept answering since the last call, the more rarely it is asked.
       let interval = min(max(heardAt - calledAt, shortestInterval), ReachLimits.pingInterval.upperBound)
       verdict.sendsPing = now - heardAt >= interval
       verdict.again = verdict.sendsPing ? ReachLimits.probeInterval : interval - (now - heardAt)

@@ -41,6 +41,7 @@ public struct TraceSampling: Hashable, Sendable {
     TraceContext(using: &random, isSampled: isSampled).write(to: &headers, propagation)
   }
 
+  /// Follows an earlier hop's decision if there is one. `traceparent` wins over B3's headers, unless only B3 is propagated.
   @inline(never) private func read(_ headers: HeaderBlock, _ random: inout SeededGenerator) -> TraceStart {
     if propagation != .b3, let told = Self.w3c(headers) { return told }
     let b3 = headers.mayContain(anyOf: B3Context.names) ? B3Context(headers) : nil
@@ -53,6 +54,8 @@ public struct TraceSampling: Hashable, Sendable {
     return TraceStart(parent: b3?.parent(isSampled: isSampled), isSampled: isSampled, reason: reason)
   }
 
+  /// Decides for a request whose trace headers carry no decision: by a mark in its ID, by a header that forces
+  /// a trace, or by the rate.
   private func decide(_ headers: HeaderBlock, _ random: inout SeededGenerator) -> TraceReason {
     let id = headers.value(.requestID)
     var told: TraceReason?
