@@ -27,7 +27,7 @@ public struct NodePlacement: Sendable {
   /// Looks at the host's addresses again. Only for a node that does not listen yet.
   public mutating func update() {
     // A first start does not move: its address may be a mistake in the file, or belong to another host.
-    if fileExists("\(file.dataDirectory(of: written))/node.json") { node = present }
+    if fileExists("\(file.dataDirectory(of: written))/node.json") { node = placedNow }
   }
 
   /// Says what the node waits for, if it cannot listen at one of its addresses.
@@ -61,35 +61,41 @@ public struct NodePlacement: Sendable {
   /// Waits until the node must move, and returns its new addresses; nil if cancelled or if it will never move.
   public func nextAddresses(warn: @Sendable (String) -> Void, inform: @Sendable (String) -> Void) async -> [String]? {
     guard written.ipAddresses.contains(where: { !$0.isLoopback }) else { return nil }
-    var differing = 0
+    var differingChecks = 0
     var awaited: [IPAddress] = []
     while (try? await Task.sleep(for: Self.interval)) != nil {
-      let next = present
-      differing = next.hosts == node.hosts ? 0 : differing + 1
-      if differing == Self.looks { return next.hosts.all }
+      let next = placedNow
+      differingChecks = next.hosts == node.hosts ? 0 : differingChecks + 1
+      if differingChecks == Self.looks { return next.hosts.all }
       let missing = next.ipAddresses.filter { !Self.canBind($0) }
-      guard differing == 0, missing != awaited else { continue }
+      guard differingChecks == 0, missing != awaited else { continue }
       awaited = missing
       if let text = waitText(for: missing) { warn(text) } else { inform("this host has the node's address again") }
     }
     return nil
   }
 
-  private var present: ClusterFile.Node {
+  /// The node with the addresses that it should have, given the host's addresses at this moment.
+  private var placedNow: ClusterFile.Node {
     var next = written
     next.address = place(written.address, now: node.address)
     next.secondAddress = written.secondAddress.map { place($0, now: node.secondAddress ?? $0) }
     return next
   }
 
+  /// Chooses one address: the file's if the host has it, else the one in use if the host has that, else a replacement.
+  /// Without a replacement, the node stays with the address in use.
   private func place(_ wanted: String, now current: String) -> String {
     guard let lost = IPAddress(wanted), !lost.isLoopback else { return wanted }
     let gatewayVIPs = AbsentAddresses.inForce.map(\.description)
-    let own = ClusterFile.hostInterfaces().filter { $0.address == wanted || !gatewayVIPs.contains($0.address) }
-    if own.contains(where: { $0.address == wanted }) || Self.canBind(lost) { return wanted }
-    if own.contains(where: { $0.address == current }) { return current }
-    let earlier = savedSubnets.split(separator: ASCII.newline).compactMap { AddressBlock(String(decoding: $0, as: UTF8.self)) }
-    return AddressChoice.replacement(for: lost, among: own.compactMap { AddressBlock($0.withPrefix) }, earlier: earlier)
+    let interfaces = ClusterFile.hostInterfaces().filter { $0.address == wanted || !gatewayVIPs.contains($0.address) }
+    if interfaces.contains(where: { $0.address == wanted }) || Self.canBind(lost) { return wanted }
+    if interfaces.contains(where: { $0.address == current }) { return current }
+    let formerSubnets = savedSubnets.split(separator: ASCII.newline).compactMap {
+      AddressBlock(String(decoding: $0, as: UTF8.self))
+    }
+    return AddressChoice.replacement(
+      for: lost, among: interfaces.compactMap { AddressBlock($0.withPrefix) }, earlier: formerSubnets)
       ?? current
   }
 

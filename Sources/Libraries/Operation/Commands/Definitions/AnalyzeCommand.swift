@@ -102,13 +102,16 @@ private struct AnalysisLine: Encodable {
 extension Finding {
   /// Whether the finding concerns an object in this namespace, an object without a namespace, or no object.
   fileprivate func isAbout(_ namespace: String) -> Bool {
+    // `object` has the form `Kind namespace/name` or `Kind name`.
     guard let name = object.split(separator: " ").last, name.contains("/") else { return true }
     return name.prefix { $0 != "/" } == namespace
   }
 }
 
+/// Analyzes the files or the live configuration, and keeps the findings that the options select, the most severe first.
 private struct Analysis {
   let findings: [Finding]
+  /// What was analyzed, in words.
   let subject: String
 
   init(_ arguments: Arguments) throws {

@@ -43,8 +43,8 @@ extension Command {
     guard arguments.operands.count + selectors.count + arguments.allValues("pid").count == 1 else {
       throw UsageError("specify one unit, container or process: mesh-node attach UNIT --port PORT")
     }
-    let ofContainers = ["engine-socket", "foreground", "except", "join", "only-project", "ignore-health"]
-    if selectors.isEmpty, let option = ofContainers.first(where: { arguments.flag($0) || arguments.value($0) != nil }) {
+    let containerOptions = ["engine-socket", "foreground", "except", "join", "only-project", "ignore-health"]
+    if selectors.isEmpty, let option = containerOptions.first(where: { arguments.flag($0) || arguments.value($0) != nil }) {
       throw UsageError("--\(option) is for --compose, --container and --container-label")
     }
     try requireRoot(arguments)
@@ -74,7 +74,8 @@ extension Command {
   ) { arguments in
     let isAll = arguments.flag("all")
     let selectors = try ContainerSelector.all(in: arguments) { AttachedContainers.all.contains(AttachedContainers($0)) }
-    guard isAll == (arguments.operands.isEmpty && selectors.isEmpty) else {
+    let namesTargets = !arguments.operands.isEmpty || !selectors.isEmpty
+    guard isAll != namesTargets else {
       throw UsageError("specify the units to detach, or --all")
     }
     try requireRoot(arguments)

@@ -75,9 +75,9 @@ private struct BackupCommand {
     do {
       let backup = try Backup(bytes: bytes)
       // A single node that lost its disk starts a new cluster, whose valid but empty backup must not replace a real one.
-      if backup.revision == 0, let earlier, earlier.revision > 0 {
+      if backup.revision == 0, let existingBackup, existingBackup.revision > 0 {
         throw CommandFailure(
-          "node \(client.node) has never had a configuration, and \(path) holds revision \(earlier.revision); "
+          "node \(client.node) has never had a configuration, and \(path) holds revision \(existingBackup.revision); "
             + "nothing was written. Restore that backup, or name another file")
       }
       // Make a write beyond `ulimit -f` return an error, so that the temporary file is removed.
@@ -90,14 +90,15 @@ private struct BackupCommand {
   }
 
   /// The backup that would be replaced.
-  private var earlier: Backup? {
+  private var existingBackup: Backup? {
     var status = stat()
     guard ownDescriptor(path) == nil, stat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG else { return nil }
     return try? Backup(bytes: readFile(path, bytesMax: ClusterLimits.backupBytesMax))
   }
 
   private var adviceWithoutSecret: String {
-    if (try? client.call(AdminAPI.status))?.allow != nil {
+    let isWorkerNode = (try? client.call(AdminAPI.status))?.allow != nil
+    if isWorkerNode {
       return "the Secrets of this backup open with the join secret alone: keep a copy of it from a control node"
     }
     return "warning: the Secrets of this backup open with the join secret alone, and \(secretPath) is missing; "

@@ -44,10 +44,11 @@ extension Command {
       + NetworkChecks.freePorts(ports, at: address) + NetworkChecks.reachability(of: peers, ports, severity: .error)
   }
 
+  /// Checks the host, and then its running node. With `--pre`, or if the node does not run, checks whether it could start.
   private static func checkNode(_ arguments: Arguments) throws -> [CheckResult] {
     let file = try ClusterFile.load(arguments)
     let node = try file.chosenNode(arguments)
-    let (placed, move) = file.placed(node)
+    let (placed, addressChangeNote) = file.placed(node)
     let firewalld = FirewalldChecks()
     let address = placed.ipAddresses.first ?? .any
     var results =
@@ -56,13 +57,13 @@ extension Command {
     if !arguments.flag("pre") {
       let client = try AdminClient(arguments)
       do {
-        let ofNode =
-          try NodeChecks.all(client, of: node, ports: file.ports).filter { one in
-            !results.contains { $0.finding == one.finding }
+        let nodeResults =
+          try NodeChecks.all(client, of: node, ports: file.ports).filter { nodeResult in
+            !results.contains { $0.finding == nodeResult.finding }
           }
           + IdentityChecks.all(client)
         results += try firewalld?.ofGateways(client.call(AdminAPI.status).listeners, ofNodeAt: address) ?? []
-        return results + HardeningChecks.added(to: ContainerChecks.added(to: ofNode, client), client)
+        return results + HardeningChecks.added(to: ContainerChecks.added(to: nodeResults, client), client)
       } catch let failure as CommandFailure {
         let finding = String(failure.message.prefix { $0 != "\n" })
         if client.isForbidden {
@@ -72,18 +73,12 @@ extension Command {
           let why = "its process \(process) runs, so it is starting, overloaded or frozen"
           return results + [.error(.node, finding, why: why, fix: "check again; if it stays so: mesh-node stop, then start it")]
         }
-        let ofService = SystemService.hasLeft ? SystemService.joinAfterLeaving : "systemctl start mesh-node"
-        let start = file.path == InstalledNode.clusterFile ? ofService : "mesh-node start"
-        let running = file.path == InstalledNode.clusterFile ? AttachedUnit.running.map(\.unit) : []
-        let why =
-          running.isEmpty
-          ? "this host's workloads are outside the mesh"
-          : "\(running.joined(separator: ", ")) run without it; to their peers on other hosts that is a network partition"
-        results.append(.error(.node, finding, why: why, fix: Maintenance.hasBegun ? "mesh-node node maintenance end" : start))
+        results.append(stoppedNodeError(finding, isInstalled: file.path == InstalledNode.clusterFile))
       } catch let failure as AdminFailure where failure.code == .forbidden {
         return results + [.error(.rights, failure.message, why: "the node cannot be checked", fix: "use sudo")]
       }
     }
+    // From here on, the node is not running, or `--pre` says that it has not been started.
     if Maintenance.hasBegun, file.path == InstalledNode.clusterFile {
       results.append(
         .warning(
@@ -93,12 +88,24 @@ extension Command {
     results += ServiceChecks.all(of: node, in: file)
     results += ClusterChecks.firstConfiguration(of: file, on: node)
     _ = try? ProcessSettings.raiseDescriptorLimit()
-    if let move { results.append(.warning(.ports, move)) }
+    if let addressChangeNote { results.append(.warning(.ports, addressChangeNote)) }
     results += [HostChecks.openFiles] + placed.ipAddresses.flatMap { NetworkChecks.freePorts(file.ports, at: $0) }
     // Unreachable peers are only warnings, since in a new cluster they have not been started either.
     let peers = file.nodes.filter { $0 != node }.map {
       NetworkChecks.Peer(name: $0.name.string, address: node.peerAddress($0.dialledAddress, second: $0.secondAddress))
     }
     return results + NetworkChecks.reachability(of: peers, file.ports, severity: .warning)
+  }
+
+  /// The error for a node that does not run, with the command that starts it.
+  private static func stoppedNodeError(_ finding: String, isInstalled: Bool) -> CheckResult {
+    let serviceStart = SystemService.hasLeft ? SystemService.joinAfterLeaving : "systemctl start mesh-node"
+    let start = isInstalled ? serviceStart : "mesh-node start"
+    let runningUnits = isInstalled ? AttachedUnit.running.map(\.unit) : []
+    let why =
+      runningUnits.isEmpty
+      ? "this host's workloads are outside the mesh"
+      : "\(runningUnits.joined(separator: ", ")) run without it; to their peers on other hosts that is a network partition"
+    return .error(.node, finding, why: why, fix: Maintenance.hasBegun ? "mesh-node node maintenance end" : start)
   }
 }

@@ -117,7 +117,7 @@ enum ConfigSources {
   static func read(_ paths: [String], isRecursive: Bool = false) throws -> [ConfigSource] {
     guard !paths.isEmpty else { throw UsageError("specify what to apply: -f FILE, -f FOLDER or -f -") }
     var sources: [ConfigSource] = []
-    for path in paths.flatMap(several) {
+    for path in paths.flatMap(splitAtCommas) {
       if ["http://", "https://"].contains(where: path.lowercased().hasPrefix) {
         throw UsageError(
           "-f takes files: nothing is fetched, so that you see what is applied; save it first: curl -fsSLO '\(path)'")
@@ -135,16 +135,16 @@ enum ConfigSources {
   }
 
   /// kubectl takes several files with commas between them.
-  private static func several(_ path: String) -> [String] {
+  private static func splitAtCommas(_ path: String) -> [String] {
     let parts = path.split(separator: ",").map(String.init)
     return parts.count > 1 && !fileExists(path) && parts.allSatisfy(fileExists) ? parts : [path]
   }
 
   static func folder(_ path: String, _ isRecursive: Bool) throws -> [String] {
     do { return try SeedConfiguration.files(at: path, isRecursive: isRecursive) } catch {
-      let slashes = String(path.map { $0 == "\\" ? "/" : $0 })
-      let isMeant = slashes != path && fileExists(slashes)
-      throw CommandFailure("\(error)" + (isMeant ? "; did you mean \(slashes)?" : ""))
+      let withSlashes = String(path.map { $0 == "\\" ? "/" : $0 })
+      let isWindowsPath = withSlashes != path && fileExists(withSlashes)
+      throw CommandFailure("\(error)" + (isWindowsPath ? "; did you mean \(withSlashes)?" : ""))
     }
   }
 
@@ -218,12 +218,13 @@ func reportLines(_ report: ApplyReport, dryRun: Bool, waited: Bool) -> [String] 
 
 /// Formats the findings, ordered by their position in the files.
 func findingLines(_ findings: [FindingInfo], isStyled: Bool = true) -> [String] {
-  let files = Dictionary(findings.enumerated().map { ($1.file, $0) }) { first, _ in first }
+  // The files keep the order in which the findings first mention them.
+  let fileRanks = Dictionary(findings.enumerated().map { ($1.file, $0) }) { first, _ in first }
   let sorted = findings.enumerated().sorted { a, b in
     let left = a.element
     let right = b.element
-    return (files[left.file] ?? 0, left.line, left.column, a.offset) < (
-      files[right.file] ?? 0, right.line, right.column, b.offset
+    return (fileRanks[left.file] ?? 0, left.line, left.column, a.offset) < (
+      fileRanks[right.file] ?? 0, right.line, right.column, b.offset
     )
   }
   return sorted.map { _, finding in

@@ -29,6 +29,7 @@ private struct DescribeCommand {
     let operands = arguments.operands
     let words = operands.count == 1 ? operands[0].split(separator: "/", maxSplits: 1).map(String.init) : operands
     guard let word = words.first, words.count <= 2 else { throw UsageError("specify one thing to describe: KIND NAME") }
+    // The word is a kind of object, or an alias of a command that lists things, such as `pod` or `node`. A name may follow.
     switch (ObjectKind(named: word), Alias.command(listing: word)?.name, words.dropFirst().first) {
     case (.service, _, let name?): try summarize("service", name)
     case (.authorizationPolicy, _, let name?): try summarize("authorizationpolicy", name)

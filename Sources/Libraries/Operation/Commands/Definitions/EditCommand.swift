@@ -91,10 +91,11 @@ struct ObjectDraft {
 
   /// Records a rejection, with line numbers adjusted to what the editor will show.
   mutating func refuse(_ refusal: AdminFailure) {
-    let above = Self.head.count + 2 + refusal.findings.count
+    // The header will consist of `head`, an empty comment, the message, and a line for each finding.
+    let headerLineCount = Self.head.count + 2 + refusal.findings.count
     let findings = refusal.findings.map { finding in
       var finding = finding
-      if finding.line > 0 { finding.line += above }
+      if finding.line > 0 { finding.line += headerLineCount }
       return finding
     }
     reasons = ([refusal.message] + findingLines(findings, isStyled: false)).map(Terminal.clean)

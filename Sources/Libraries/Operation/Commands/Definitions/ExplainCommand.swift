@@ -67,7 +67,8 @@ extension Command {
   /// A UUID, or the id of a trace (W3C Trace Context).
   private static func isRequestID(_ text: String) -> Bool {
     let digits = text.utf8.filter { $0 != UInt8(ascii: "-") }
-    return digits.count == 32 && digits.allSatisfy { ASCII.hexValue($0) != nil } && [0, 4].contains(text.utf8.count - 32)
+    let hyphenCount = text.utf8.count - digits.count
+    return digits.count == 32 && digits.allSatisfy { ASCII.hexValue($0) != nil } && [0, 4].contains(hyphenCount)
   }
 
   private static func explain(_ id: String, _ arguments: Arguments) throws -> ExitStatus {
@@ -99,6 +100,7 @@ extension Command {
   }
 
   private static func failureLines(_ requests: [RequestLine]) -> [String] {
+    // Keep only the first few failures of each kind, so that a frequent one does not hide the others.
     var counts: [[String]: Int] = [:]
     let varied = requests.filter { one in
       let kind = [one.caller, one.target, one.workload, one.outcome, one.flags]

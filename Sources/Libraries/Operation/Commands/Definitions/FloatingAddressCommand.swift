@@ -39,13 +39,13 @@ extension Command {
     guard let block = AddressBlock(arguments.operands[1]) else {
       throw UsageError("a range is an address or a block, like 10.0.0.100 or 10.0.0.96/28, not '\(arguments.operands[1])'")
     }
-    let known = allowed.ranges.first { $0.block == block }
+    let existingRange = allowed.ranges.first { $0.block == block }
     allowed.ranges.removeAll { $0.block == block }
     if arguments.operands[0] == "add" {
       if let obstacle = FloatingAddresses.obstacle(of: block) { throw UsageError(obstacle) }
-      let workers = Set((known?.workerNodes ?? []) + arguments.allValues("worker")).sorted()
+      let workers = Set((existingRange?.workerNodes ?? []) + arguments.allValues("worker")).sorted()
       allowed.ranges.append(FloatingAddresses.Range(block, workerNodes: workers))
-    } else if known == nil {
+    } else if existingRange == nil {
       throw CommandFailure("\(block) is not among the ranges; see: mesh-node workload floating-address list")
     }
     let object: [String: JSONValue] = [

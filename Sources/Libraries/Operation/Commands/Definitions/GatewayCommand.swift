@@ -83,7 +83,7 @@ private struct GatewayCommand {
   }
 
   func add(_ name: String?) throws -> ExitStatus {
-    let reply = try client.call(AdminAPI.addGateway, definition(name, like: asked()), timeout: .seconds(30))
+    let reply = try client.call(AdminAPI.addGateway, definition(name, like: requestedByGateway()), timeout: .seconds(30))
     try show(reply, as: format) { reply in
       [reply.message + (reply.open.isEmpty ? "; it has no port open yet" : " at \(reply.open.joined(separator: ", "))")]
     }
@@ -100,6 +100,7 @@ private struct GatewayCommand {
     return .done
   }
 
+  /// The Gateway that `--for` names.
   private var servedKey: ObjectKey? {
     arguments.value("for").map {
       ObjectKey(kind: .kubernetesGateway, namespace: arguments.value("namespace") ?? "default", name: $0)
@@ -107,11 +108,13 @@ private struct GatewayCommand {
   }
 
   /// The gateway workload requested by the Gateway named in `--for`; nil if there is no such Gateway.
-  private func asked() throws -> GatewayDefinition? {
+  private func requestedByGateway() throws -> GatewayDefinition? {
     guard let key = servedKey else { return nil }
     let stored = try ["gtw", "gatewayclass"].flatMap { try client.objects("kind=\($0)&form=yaml") }
     let parameters = try client.objects("kind=configmap&form=yaml").filter { $0.namespace == key.namespace }
-    let objects = (stored.filter { $0.namespace.isEmpty || $0.name == key.name } + parameters).flatMap {
+    // The objects without a namespace are the GatewayClasses.
+    let gatewayAndClasses = stored.filter { $0.namespace.isEmpty || $0.name == key.name }
+    let objects = (gatewayAndClasses + parameters).flatMap {
       ChangeSet([ConfigSource(name: $0.name, text: $0.yaml)]).objects
     }
     return GatewayDefinition(for: key, among: objects)
@@ -126,6 +129,7 @@ private struct GatewayCommand {
     return names.count == 1 ? names[0] : nil
   }
 
+  /// The gateway that the options describe. What they leave open is taken from `asked`, which the Gateway of `--for` requests.
   private func definition(_ name: String?, like asked: GatewayDefinition?) throws -> GatewayDefinition {
     let served = arguments.value("for")
     guard let name = name ?? asked?.name ?? served.map(GatewayDefinition.name(forGateway:)) else {

@@ -129,8 +129,8 @@ func roleLines(_ roles: [RoleInfo], withMoves: Bool) -> [String] {
     table.row(role.role, role.holder ?? "-", "\(role.epoch)", role.shownHolderState, role.assignedAt ?? "-", role.reason)
   }
   var moves = Table("MOVED AT", "ROLE", "FROM", "TO", "EPOCH", "REASON")
-  for (role, move) in roles.flatMap({ role in (role.moves ?? []).map { (role.role, $0) } }).sorted(by: { $0.1.time > $1.1.time }
-  ) {
+  let allMoves = roles.flatMap { role in (role.moves ?? []).map { (role: role.role, move: $0) } }
+  for (role, move) in allMoves.sorted(by: { $0.move.time > $1.move.time }) {
     moves.row(move.time, role, move.from ?? "", move.to ?? "", "\(move.epoch)", move.reason)
   }
   let note = "this node knows no leader with a quorum, so these holders are only the last that it knows; see: mesh-node status"

@@ -118,7 +118,7 @@ private struct Kubeconfig {
       throw UsageError(
         "--role is one of \(Server.code.kubeconfigRoles.joined(separator: ", ")), not '\(Terminal.clean(role))'")
     }
-    guard arguments.value("server")?.hasPrefix("https://") != false else { throw UsageError("--server begins with https://") }
+    if let url = arguments.value("server"), !url.hasPrefix("https://") { throw UsageError("--server begins with https://") }
     let namespaces = arguments.allValues("namespace")
     let isRenewal = arguments.flag("credential")
     guard isRenewal ? namespaces.isEmpty : arguments.value("id") == nil else {
@@ -148,9 +148,9 @@ private struct Kubeconfig {
   /// Refuses to overwrite an unrelated kubeconfig, which may hold the only keys to other clusters.
   static func checkReplaceable(_ path: String) throws {
     var status = stat()
-    guard stat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG, status.st_size > 0,
-      (try? readFile(path, bytesMax: ConfigLimits.sourceBytesMax))?.starts(with: header.utf8) != true
-    else { return }
+    guard stat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG, status.st_size > 0 else { return }
+    let isWrittenByMeshNode = (try? readFile(path, bytesMax: ConfigLimits.sourceBytesMax))?.starts(with: header.utf8) == true
+    if isWrittenByMeshNode { return }
     throw CommandFailure("\(path) was written by another program; remove it, or specify another file with --file")
   }
 

@@ -55,7 +55,8 @@ extension MemberInfo {
   }
 }
 
-/// Says how many voters may fail. Non-interactive output has it only if that is fewer than the node count suggests.
+/// A note on how many voters may fail, or that this node seems to be cut off.
+/// Outside a terminal there is a note only if the cluster has enough nodes for more voters.
 private func voterMargin(of members: [MemberInfo]) -> String? {
   if members.count > 2, members.count(where: { $0.shownState != "dead" }) == 1, Terminal.isInteractive {
     return "this node reaches no other node, so it may be the one that is cut off; look from another host"
@@ -63,6 +64,7 @@ private func voterMargin(of members: [MemberInfo]) -> String? {
   let votes = VoterMargin(members)
   let voters = votes.voters
   let margin = votes.count
+  // Spares first replace the voters that are down, and it takes two more voters to survive one more failure.
   let couldHaveMore = votes.spares.count - votes.down.count >= 2
   guard margin >= 0, members.count > 1, Terminal.isInteractive || couldHaveMore else { return nil }
   let dispensable = margin == 0 ? "no running voter" : "\(margin) of the running voters"
@@ -97,7 +99,9 @@ func memberLines(_ members: [MemberInfo], isWide: Bool = false) -> [String] {
 func memberCounts(_ status: NodeStatus) -> String {
   let members = status.members
   let stopped = status.stoppedNodes?.count ?? members.left
-  let rare = [(members.left - stopped, "left"), (status.unseenNodes?.count ?? 0, MemberInfo.unseen)].filter { $0.0 > 0 }
-  let counts = [(members.alive, "alive"), (members.suspect, "suspect"), (members.dead, "dead"), (stopped, "stopped")] + rare
+  // `members.left` includes the nodes that were only stopped.
+  let shownUnlessZero = [(members.left - stopped, "left"), (status.unseenNodes?.count ?? 0, MemberInfo.unseen)]
+  let alwaysShown = [(members.alive, "alive"), (members.suspect, "suspect"), (members.dead, "dead"), (stopped, "stopped")]
+  let counts = alwaysShown + shownUnlessZero.filter { $0.0 > 0 }
   return counts.map { "\($0.0) \($0.1)" }.joined(separator: ", ")
 }

@@ -41,7 +41,7 @@ extension Command {
     ]
   ) { arguments in
     var arguments = arguments
-    let bound = arguments.flag("worker") ? try arguments.takeNameOfWorker() : nil
+    let workerName = arguments.flag("worker") ? try arguments.takeNameOfWorker() : nil
     let client = try AdminClient(arguments)
     switch (arguments.operands.first, arguments.operands.count) {
     case ("create", 1):
@@ -52,7 +52,7 @@ extension Command {
       }
       let request = TokenRequest(
         ttlSeconds: UInt64(max(0, try arguments.duration("ttl")?.inSeconds ?? 3600)),
-        uses: UInt32(try arguments.number("uses", in: 1...1000) ?? 1), allow: allow.isEmpty ? nil : allow, node: bound)
+        uses: UInt32(try arguments.number("uses", in: 1...1000) ?? 1), allow: allow.isEmpty ? nil : allow, node: workerName)
       // Worker tokens use a separate endpoint, since an older node would ignore the grant and issue a control node's token.
       let route = allow.isEmpty ? AdminAPI.createToken : AdminAPI.createWorkerToken
       let reply = try client.call(route, request, timeout: .seconds(30))
@@ -65,8 +65,8 @@ extension Command {
         as: arguments.format,
         advice: [
           "Token \(reply.id) is valid until \(reply.expires). Save it in a file on the new host, and run there:",
-          "  sudo mesh-node join @FILE" + (bound.map { " --node \($0)" } ?? ""), "or, without the package:",
-          "  mesh-node start --token @FILE --node \(bound ?? "NAME") --address ADDRESS",
+          "  sudo mesh-node join @FILE" + (workerName.map { " --node \($0)" } ?? ""), "or, without the package:",
+          "  mesh-node start --token @FILE --node \(workerName ?? "NAME") --address ADDRESS",
         ])
     case ("list", 1):
       try show(client.call(AdminAPI.tokens), as: arguments.format, table: tokenLines)
@@ -233,10 +233,11 @@ public struct TokenStart {
   public func writeClusterFile(_ arguments: Arguments) throws {
     let path = try ClusterFile.path(arguments)
     guard !fileExists(path) else { return try check(ClusterFile(readingFile: path), name: arguments.value("node")) }
-    guard let text = arguments.value("node"), let name = try? NodeName(text),
-      case let own = try OwnAddress(joining: token, arguments),
-      arguments.value("address") != nil || !AddressForm.isLoopback(own.address)
-    else { throw UsageError("specify the name and the address of the new node: --node NAME --address ADDRESS") }
+    let usage = UsageError("specify the name and the address of the new node: --node NAME --address ADDRESS")
+    guard let text = arguments.value("node"), let name = try? NodeName(text) else { throw usage }
+    let own = try OwnAddress(joining: token, arguments)
+    // A loopback address is used only if `--address` names it.
+    guard arguments.value("address") != nil || !AddressForm.isLoopback(own.address) else { throw usage }
     try checkIsFree(name, for: own.address)
     var token = token
     if let first = arguments.value("join") {
@@ -253,6 +254,7 @@ public struct TokenStart {
     Terminal.line("wrote \(path); later starts need no token: mesh-node start --node \(name)")
   }
 
+  /// Throws if the token lists another node at this address, or a node of this name at another address.
   func checkIsFree(_ name: NodeName, for address: String) throws {
     if let other = token.contactHosts.first(where: {
       $0.name != name.string && $0.addresses.contains(AddressForm.canonical(address))

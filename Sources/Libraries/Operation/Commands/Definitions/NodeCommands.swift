@@ -22,7 +22,8 @@ extension Command {
     do {
       try file.asOwner { try JoinSecret.create(at: file.joinSecretPath) }
     } catch let error as FileError {
-      // Root must not write into folders of the package's user, who could have planted a symbolic link there.
+      // Writing as the node's user has failed, so try as the present one. That is not done in the package's state directory:
+      // root must not write into folders of the package's user, who could have planted a symbolic link there.
       guard !file.joinSecretPath.hasPrefix("\(InstalledNode.stateDirectory)/"),
         (try? JoinSecret.create(at: file.joinSecretPath)) != nil
       else { throw CommandFailure("\(error)") }

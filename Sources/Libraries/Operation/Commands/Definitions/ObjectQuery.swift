@@ -8,6 +8,7 @@ struct ObjectQuery {
   let names: [Name]
   /// The namespaces that are searched, in words.
   let place: String
+  /// The query string of the request to the node.
   let parameters: String
   private let selector: LabelQuery?
   private let format: Format
@@ -32,6 +33,7 @@ struct ObjectQuery {
 
   init(_ arguments: Arguments) throws {
     let operands = arguments.operands
+    // The kinds that are asked for, separated by commas; nil for all kinds.
     let kind: String?
     if let first = operands.first, first.contains("/") {
       names = try operands.map { operand throws(UsageError) in
@@ -59,6 +61,7 @@ struct ObjectQuery {
     place = namespace.map { "namespace \($0)" } ?? Self.anywhere
     let consistent = arguments.flag("consistent") ? "true" : nil
     let name = names.count == 1 ? names[0].name : nil
+    // The node sends only what the output needs. A table of a single kind has further columns, except in a watch.
     let form: ObjectForm =
       switch format {
       case _ where arguments.command == Command.edit.name: .yaml
@@ -76,7 +79,8 @@ struct ObjectQuery {
   }
 
   func selects(_ object: StoredObjectInfo) -> Bool {
-    (names.isEmpty || names.contains { $0.means(object) }) && selector?.matches(object.labels) ?? true
+    let matchesName = names.isEmpty || names.contains { $0.means(object) }
+    return matchesName && (selector?.matches(object.labels) ?? true)
   }
 
   func objects(_ client: AdminClient) throws -> [StoredObjectInfo] {
@@ -153,9 +157,11 @@ struct ObjectQuery {
   }
 
   private static func line(_ cells: [String]) -> String {
-    cells.enumerated().map { column, cell in
-      let width = column < cells.count - 1 && column < widths.count ? widths[column] : 0
-      return cell + String(repeating: " ", count: max(column < cells.count - 1 ? 1 : 0, width - cell.count))
+    cells.enumerated().map { column, cell -> String in
+      let isLast = column == cells.count - 1
+      if isLast { return cell }
+      let width = column < widths.count ? widths[column] : 0
+      return cell + String(repeating: " ", count: max(1, width - cell.count))
     }.joined()
   }
 }

@@ -21,18 +21,20 @@ struct PolicyLift {
     let obstacles = try client.call(AdminAPI.liftObstacles)
     var mayStillRefuse = false
     for object in all where isChosen(object) {
+      // A policy is kept if it selects only gateways, or nothing that runs.
       guard let kept = Self.entry(of: object, in: obstacles.staying) else { continue }
-      if kept.gateways.isEmpty { mayStillRefuse = true }
+      let selectsNothing = kept.gateways.isEmpty
+      if selectsNothing { mayStillRefuse = true }
       let reason =
-        kept.gateways.isEmpty
+        selectsNothing
         ? "selects no workload that runs; lift it again when one does" : "protects \(kept.gateways.joined(separator: " and "))"
       note("\(Self.title(object)) stays, as it \(reason)")
     }
-    let ofWorkloads = all.filter { Self.entry(of: $0, in: obstacles.staying) == nil }
-    let lifted = ofWorkloads.filter(isChosen)
-    for wide in ofWorkloads where !isChosen(wide) && wide.namespace == "istio-system" {
+    let workloadPolicies = all.filter { Self.entry(of: $0, in: obstacles.staying) == nil }
+    let lifted = workloadPolicies.filter(isChosen)
+    for meshWide in workloadPolicies where !isChosen(meshWide) && meshWide.namespace == "istio-system" {
       mayStillRefuse = true
-      note("\(Self.title(wide)) holds for the whole mesh, and may now refuse calls that the lifted policies admitted")
+      note("\(Self.title(meshWide)) holds for the whole mesh, and may now refuse calls that the lifted policies admitted")
     }
     try judgeGateways(losing: lifted, obstacles)
     guard !lifted.isEmpty else {
@@ -66,6 +68,7 @@ struct PolicyLift {
     return policies.first { $0.namespace == object.namespace && $0.name == object.name }
   }
 
+  /// Throws if a lifted policy also protects a gateway. With `--force`, it only prints a note for each such policy.
   private func judgeGateways(losing lifted: [StoredObjectInfo], _ obstacles: LiftObstacles) throws {
     let losses = lifted.compactMap { object in
       Self.entry(of: object, in: obstacles.shared).map {

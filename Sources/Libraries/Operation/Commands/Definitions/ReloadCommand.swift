@@ -62,6 +62,7 @@ private func logsToTerminal(_ process: some BinaryInteger) -> Bool {
 /// The connections that a reload would end.
 private func reloadCuts(_ status: NodeStatus, drain: Duration?) -> [String] {
   guard let replaced = status.replacedProcesses else {
+    // The node runs an earlier version, whose replaced process ends after 15 minutes by default.
     let time = age(drain?.inSeconds ?? 900)
     return ["version \(status.version) cuts the connections that are still open \(time) after the reload"]
   }
@@ -69,6 +70,7 @@ private func reloadCuts(_ status: NodeStatus, drain: Duration?) -> [String] {
     let time = age(drain.inSeconds)
     return replaced.map { "\($0.words) ends within \(time)" } + ["connections that are open now end within \(time)"]
   }
+  // A node keeps only its newest replaced processes, and the present process will be one of them.
   return replaced.dropLast(Server.code.replacedProcessesMax - 1).map {
     "\($0.words) ends if the present process keeps a connection: a node keeps \(Server.code.replacedProcessesMax) replaced ones"
   }

@@ -93,6 +93,7 @@ private struct RolloutCommand {
   private let format: OutputFormat
   private let client: AdminClient
   private let namespace: String
+  /// How long `--wait` waits; zero for no limit.
   private let timeout: Duration
 
   init(_ arguments: Arguments) throws {
@@ -171,6 +172,7 @@ private struct RolloutCommand {
     return .done
   }
 
+  /// Prints the release. With `--wait`, first follows it to its end, and returns an exit code that tells the outcome.
   func conclude(_ first: ReleaseInfo) async throws -> ExitStatus {
     let last = arguments.flag("wait") ? try await follow(first) : first
     try show(last, as: format, table: \.lines)
@@ -181,7 +183,8 @@ private struct RolloutCommand {
       if last.canary == nil { throw CommandFailure("\(last.service) has had no release") }
       return last.isFailed ? .failed : .done
     }
-    // A caller that waited for the release still sees its failure, even if the selector is reverted right away.
+    // A failed release no longer counts once the Service selects the old version again.
+    // But a caller that has watched the release fail still gets the failure, even if the selector is reverted right away.
     if last.isReverted == true, !first.isUnderWay { return .done }
     return last.isFailed || last.phase == "Initializing" ? .failed : .done
   }
@@ -190,7 +193,7 @@ private struct RolloutCommand {
   private func follow(_ first: ReleaseInfo) async throws -> ReleaseInfo {
     let started = ContinuousClock.now
     var last = first
-    var heard = started
+    var lastAnswerAt = started
     var shown = ""
     if first.isUnderWay { for line in first.noteLines { Terminal.errorLine(line) } }
     while last.isUnderWay, timeout == .zero || started.duration(to: .now) < timeout {
@@ -201,9 +204,9 @@ private struct RolloutCommand {
       try await Task.sleep(for: .seconds(1))
       do {
         last = try release(first.service)
-        heard = .now
+        lastAnswerAt = .now
       } catch {
-        if (error as? AdminFailure)?.code == .notFound || heard.duration(to: .now) > Self.absenceMax { throw error }
+        if (error as? AdminFailure)?.code == .notFound || lastAnswerAt.duration(to: .now) > Self.absenceMax { throw error }
       }
       guard last.canary?.selector == first.canary?.selector else {
         throw CommandFailure("another release has taken the place of this one: \(last.headline)")

@@ -121,8 +121,10 @@ extension Command {
     // Do this first, since it may re-execute this program.
     let network =
       mode == .private ? try ApplicationNetwork(with: applicationAddress(request.address ?? node.address), for: client) : nil
-    let started = command.isEmpty ? xds?.envoy ?? [] : command
-    let user = mode == .host && started.isEmpty ? nil : try user(arguments.value("user"), for: started)
+    let startedCommand = command.isEmpty ? xds?.envoy ?? [] : command
+    // If host capture starts nothing, `--user` names the user whose processes are captured, not the user of a command.
+    let capturesRunningProcesses = mode == .host && startedCommand.isEmpty
+    let user = capturesRunningProcesses ? nil : try user(arguments.value("user"), for: startedCommand)
     var captured: CapturedProcesses?
     defer { captured?.removeGroup() }
     if mode == .host {
@@ -251,7 +253,7 @@ extension WorkloadRequest {
   /// The ports after the first. As in Kubernetes, the name gives the protocol; an unnamed port uses the first port's.
   private func otherPorts(_ ports: some Sequence<(name: String?, number: UInt16)>) throws(UsageError) -> [String: UInt16] {
     var named: [String: UInt16] = [:]
-    var numbers = [port]
+    var numbers = [self.port]
     for port in ports {
       let name = port.name ?? (self.protocol == "auto" ? "port" : self.protocol) + "-\(port.number)"
       guard named[name] == nil, name != (portName ?? self.protocol), !numbers.contains(port.number) else {

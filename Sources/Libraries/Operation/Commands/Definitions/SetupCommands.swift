@@ -70,9 +70,10 @@ extension Command {
     guard source != nil || (arguments.value("former-secret") == nil && !arguments.flag("without-secrets")) else {
       throw UsageError("--former-secret and --without-secrets go with --restore FILE")
     }
-    let routed = source == nil ? nil : IPAddress.beyondDefaultRoute.lazy.compactMap(\.sourceOfRoute).first
+    // Only a restore has a default for `--address`: this host's address on its default route.
+    let defaultAddress = source == nil ? nil : IPAddress.beyondDefaultRoute.lazy.compactMap(\.sourceOfRoute).first
     guard arguments.operands.count <= 1, let cluster = arguments.operands.first ?? source?.nextName,
-      let address = arguments.value("address") ?? routed.map({ "\($0)" })
+      let address = arguments.value("address") ?? defaultAddress.map({ "\($0)" })
     else { throw UsageError("specify the cluster and this host's address: bootstrap CLUSTER --address ADDRESS") }
     if let source, source.backup.cluster == cluster {
       throw UsageError(
@@ -109,7 +110,9 @@ extension Command {
     if let guest = try GuestStart(token) { return try await guest.install(arguments) }
     let joining = try TokenStart(token)
     let service = try SystemService(arguments)
-    var text: String?
+    // The cluster file to write; nil if this host keeps the one that it has.
+    var newClusterFile: String?
+    // A node that has left its cluster gets a new file if it joins another cluster, or with other options.
     let startsAfresh = DepartedNode().map { !joining.fits($0.file) || NodeOptions(arguments).differ(from: $0.file) } ?? false
     if fileExists(InstalledNode.clusterFile), !startsAfresh {
       let file = try ClusterFile(readingFile: InstalledNode.clusterFile)
@@ -127,19 +130,20 @@ extension Command {
       let second = arguments.value("second-address")
       let own = try OwnAddress(joining: joining.token, arguments)
       try joining.checkIsFree(name, for: own.address)
-      text = ClusterFile.text(
+      newClusterFile = ClusterFile.text(
         joining: joining.token, as: name, address: own.address, secondAddress: second,
         locality: arguments.value("locality") ?? "",
         listen: own.listen, isGateway: arguments.flag("gateway"), isInstalled: true)
     }
     try service.offer(joining.token)
     defer { unlink(InstalledNode.tokenFile) }
-    let status = try await service.join(with: joining.token, clusterFile: text)
+    let status = try await service.join(with: joining.token, clusterFile: newClusterFile)
     try show(status, as: arguments.format) { status in
       let grant = status.allow.map { " as a worker node for \($0.joined(separator: ", "))" } ?? ""
       return ["node \(status.node) at \(status.address) has joined the cluster \(status.cluster)" + grant]
     }
-    if status.allow == nil, status.members.alive == 2, status.problems?.contains(where: { $0.code == .singleVoter }) == true {
+    let isControlNode = status.allow == nil
+    if isControlNode, status.members.alive == 2, status.problems?.contains(where: { $0.code == .singleVoter }) == true {
       Terminal.errorLine("two hosts have one voter: add a third host to survive the loss of one")
     }
     if let problem = try await service.reachabilityProblem() { Terminal.errorLine("warning: \(Terminal.clean(problem))") }

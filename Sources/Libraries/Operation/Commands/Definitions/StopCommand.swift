@@ -50,8 +50,8 @@ private struct StopCommand {
 
   func run() async throws -> ExitStatus {
     guard access(lock.path, R_OK) == 0 || errno != EACCES else { throw forbidden }
-    let own = (try? client.call(AdminAPI.workloads, timeout: .seconds(1)))?.filter { $0.node == client.node } ?? []
-    if let warning = CutOffApplications(named: own.map { "\($0.namespace)/\($0.name)" }).warning {
+    let localWorkloads = (try? client.call(AdminAPI.workloads, timeout: .seconds(1)))?.filter { $0.node == client.node } ?? []
+    if let warning = CutOffApplications(named: localWorkloads.map { "\($0.namespace)/\($0.name)" }).warning {
       Terminal.warn(warning)
     }
     if let loss = (try? client.voterMargin(timeout: .seconds(1)))?.lossOfQuorum(without: client.node) {
@@ -91,6 +91,7 @@ private struct StopCommand {
     guard kill(id, SIGTERM) == 0 || errno == ESRCH else { throw forbidden }
     // A process that SIGSTOP has frozen handles no signal.
     kill(id, SIGCONT)
+    // If the process cannot be watched, it counts as running while it holds the lock of the data directory.
     while watched.isWatched ? !watched.hasEnded : process == id {
       guard ContinuousClock.now < deadline else {
         throw CommandFailure(

@@ -87,10 +87,11 @@ struct TrafficSelection {
   /// The wanted services and all that they call, directly or not, as `namespace/name`.
   private func dependencies(in info: TrafficInfo) -> Set<String> {
     let calls = Dictionary(grouping: info.edges) { "\($0.sourceNamespace)/\($0.source)" }
-    var open = info.services.map(\.id).filter(isWanted(id:))
-    var reached = Set(open)
-    while let id = open.popLast() {
-      open += (calls[id] ?? []).map { "\($0.destinationNamespace)/\($0.destination)" }.filter { reached.insert($0).inserted }
+    var toVisit = info.services.map(\.id).filter(isWanted(id:))
+    var reached = Set(toVisit)
+    while let id = toVisit.popLast() {
+      let callees = (calls[id] ?? []).map { "\($0.destinationNamespace)/\($0.destination)" }
+      for callee in callees where reached.insert(callee).inserted { toVisit.append(callee) }
     }
     return reached
   }
@@ -141,17 +142,19 @@ extension ProblemInfo {
 
 /// The findings about objects, and what this host's attachments offer to the whole mesh.
 private func notes(of client: AdminClient, _ info: TrafficInfo) -> [String] {
-  let open = ((try? client.call(AdminAPI.status))?.problems ?? []).filter { $0.code == .openPort && $0.severity == .info }
+  let openPorts = ((try? client.call(AdminAPI.status))?.problems ?? []).filter { $0.code == .openPort && $0.severity == .info }
   let shownMax = 8
+  // Leave out the findings that a problem already quotes.
   let findings = (info.findings ?? []).filter { finding in !info.problems.contains { $0.message.hasSuffix(finding.message) } }
   var notes = findings.prefix(shownMax).map { "\($0.field): \($0.message)" }
   if info.findings == nil || findings.count > shownMax {
     notes.append("mesh-node analyze checks the rest of the configuration")
   }
-  notes += open.map(\.text)
+  notes += openPorts.map(\.text)
   return (notes.isEmpty ? [] : [""]) + notes.flatMap { Terminal.wrapped("note: \(Terminal.clean($0))") }
 }
 
+/// The output of `top`: the problems, the refused calls, a table of the services, and a table of the calls between them.
 private func topLines(_ info: TrafficInfo) -> [String] {
   var lines = info.problems.flatMap(problemLines)
   let refused = refusalLines(info.refusals)
@@ -166,7 +169,7 @@ private func topLines(_ info: TrafficInfo) -> [String] {
   let unjudged = Set(info.problems.flatMap { $0.unjudged ?? [] })
   func state(_ word: String, of id: String) -> String { word == "ok" && unjudged.contains(id) ? "unknown" : word }
   func rank(_ service: ServiceTraffic) -> (Int, String, String) {
-    (place(service.state, service.requestsPerSecond), service.namespace, service.name)
+    (sortRank(service.state, service.requestsPerSecond), service.namespace, service.name)
   }
   for service in info.services.sorted(by: { rank($0) < rank($1) }) {
     table.row(
@@ -178,7 +181,7 @@ private func topLines(_ info: TrafficInfo) -> [String] {
       service.kind == "outside" ? "-" : "\(service.endpointsUp)/\(service.endpoints)")
   }
   func edgeRank(_ edge: EdgeTraffic) -> (Int, String, String, String) {
-    (place(edge.state, edge.requestsPerSecond), edge.sourceNamespace, edge.source, edge.destination)
+    (sortRank(edge.state, edge.requestsPerSecond), edge.sourceNamespace, edge.source, edge.destination)
   }
   var edges = info.edges.sorted { edgeRank($0) < edgeRank($1) }
   for (index, edge) in edges.enumerated() {
@@ -194,6 +197,7 @@ private func problemLines(_ problem: ProblemInfo) -> [String] {
   let shown = 3
   let all = problem.consequences ?? []
   var cause = Terminal.wrapped("\(problem.level): \(Terminal.clean(problem.message + remedy)) (since \(problem.since))")
+  // The level gets its colour after the wrapping, so that the escape codes do not count as text.
   cause[0] = Terminal.state(problem.level) + cause[0].dropFirst(problem.level.count)
   let effects: [String] = all.prefix(shown).flatMap {
     Terminal.wrapped("  as a result: \(Terminal.clean($0.message))", indent: 4)
@@ -203,9 +207,11 @@ private func problemLines(_ problem: ProblemInfo) -> [String] {
 }
 
 /// A table row's sort rank: problems first, then busy services. Small changes in rate do not reorder rows.
-private func place(_ state: String, _ requestsPerSecond: Double) -> Int {
+private func sortRank(_ state: String, _ requestsPerSecond: Double) -> Int {
   let urgency = ["error": 0, "warning": 1][state] ?? 2
-  return urgency * 10_000 - (requestsPerSecond > 0 ? Int(requestsPerSecond.exponent) / 2 : -1000)
+  // Half the binary exponent changes only when the rate changes about fourfold. Rows without requests come last.
+  let rateClass: Int = requestsPerSecond > 0 ? Int(requestsPerSecond.exponent) / 2 : -1000
+  return urgency * 10_000 - rateClass
 }
 
 private func edgeLines(_ edges: [EdgeTraffic]) -> [String] {

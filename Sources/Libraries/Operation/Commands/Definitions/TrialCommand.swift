@@ -107,6 +107,7 @@ struct TrialFollower {
   /// Prints progress. With JSON or YAML output it goes to standard error, so that standard output has one value.
   private func tell(_ line: String) { if format == .table { Terminal.line(line) } else { Terminal.errorLine(line) } }
 
+  /// Asks the node to begin the trial, and asks again for as long as it answers that something has to be waited for.
   private func begin(_ request: TrialRequest, within timeout: Duration) async throws -> TrialReport {
     let deadline = ContinuousClock.now + timeout
     var told: String?
@@ -158,10 +159,10 @@ extension TrialInfo {
   fileprivate var outcomeLines: [String] {
     if isRunning { return [progressLine] }
     let outcome = "\(Terminal.styled(phase, revision == nil ? .red : .green)): \(Terminal.clean(reason))"
+    // Only a trial that was promoted has a revision.
     guard let revision else {
-      let hint =
-        blamesRequests ?? reason.contains("failed or were refused")
-        ? "; for the failed requests: mesh-node explain --latest" : ""
+      let endedByFailedRequests = blamesRequests ?? reason.contains("failed or were refused")
+      let hint = endedByFailedRequests ? "; for the failed requests: mesh-node explain --latest" : ""
       return [outcome, "the configuration is unchanged\(hint)"]
     }
     let late = (lagging ?? []).joined(separator: ", ")

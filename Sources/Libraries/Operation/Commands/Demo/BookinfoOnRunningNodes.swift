@@ -105,7 +105,9 @@ struct BookinfoOnRunningNodes {
     let missing = objects.filter { !stored.contains([$0.key.kind.rawValue, DemoGateway.presentName($0.key.name)]) }
     let sources = missing.map { DemoGateway.source(of: $0, port: port) }
     let created = sources.isEmpty ? nil : try client.apply(sources)
-    guard let closed = try (created?.unopened ?? gateway.move(to: port)?.unopened)?.first else {
+    // Unless the report of the new objects lists unopened ports, move an existing Gateway to the port, and look at that report.
+    let unopenedPorts = try created?.unopened ?? gateway.move(to: port)?.unopened
+    guard let closed = unopenedPorts?.first else {
       if let created {
         Terminal.line("created \(missing.count) objects in the namespace default: revision \(created.revision)")
       }
@@ -135,12 +137,14 @@ struct BookinfoOnRunningNodes {
 
   /// Applications run as root could read the node's keys, so they run as `nobody` if that user may execute the program.
   private var applicationUser: String? {
-    let isOpenToAll = sequence(first: options.programs.bookinfo[...]) { path in path.lastIndex(of: "/").map { path[..<$0] } }
-      .allSatisfy { path in
-        if path.isEmpty { return true }
-        var status = stat()
-        return stat(String(path), &status) == 0 && status.st_mode & S_IXOTH != 0
-      }
+    let programAndItsFolders = sequence(first: options.programs.bookinfo[...]) { path in
+      path.lastIndex(of: "/").map { path[..<$0] }
+    }
+    let isOpenToAll = programAndItsFolders.allSatisfy { path in
+      if path.isEmpty { return true }
+      var status = stat()
+      return stat(String(path), &status) == 0 && status.st_mode & S_IXOTH != 0
+    }
     return geteuid() == 0 && isOpenToAll && (try? HostUser("nobody")) != nil ? "nobody" : nil
   }
 }

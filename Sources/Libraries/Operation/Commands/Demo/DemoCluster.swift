@@ -115,12 +115,13 @@ final class DemoCluster {
     var events: [Event] = []
     for index in children.indices {
       let before = children[index]
+      let wasRunning = before.processID != nil
       let reason = before.process?.poll()
       if reason != nil { children[index].process = nil }
       if before.isNode { children[index].replacement = replacement(of: children[index]) }
       if children[index].processID != nil {
         children[index].restartAt = nil
-      } else if before.processID != nil {
+      } else if wasRunning {
         // Do not restart a node that has left the cluster permanently.
         let restartAfter = reason == .status(ExitStatus.departed.rawValue) ? nil : restartAfter
         children[index].restartAt = restartAfter.map { .now + $0 }

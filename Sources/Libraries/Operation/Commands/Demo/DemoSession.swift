@@ -77,6 +77,7 @@ final class DemoSession {
     demo.killNow(leader)
   }
 
+  /// Polls the cluster, starts the traffic once the page is served, and redraws the screen.
   private func look() {
     let roles = askCluster()
     for text in failover.observe(members, roles, at: .now) { screen.note(text) }
@@ -102,11 +103,14 @@ final class DemoSession {
   /// Sets the page's port at the start, and again after the user applies the files, which specify a different port.
   private func keepPort(_ client: AdminClient) {
     let plan = demo.plan
-    guard plan.startsNodes, !hasSetPort || plan.gatewayPort != plan.writtenPort, members.leader != nil,
+    let filesHaveOtherPort = plan.gatewayPort != plan.writtenPort
+    guard plan.startsNodes, !hasSetPort || filesHaveOtherPort, members.leader != nil,
       let gateway = try? DemoGateway(asking: client), let port = gateway.port
     else { return }
     if port == plan.gatewayPort { hasSetPort = true }
-    guard !hasSetPort || port == plan.writtenPort, (try? gateway.move(to: plan.gatewayPort)) != nil else { return }
+    // After the start, only the files' port is corrected. Any other port is the user's choice.
+    let needsMove = !hasSetPort || port == plan.writtenPort
+    guard needsMove, (try? gateway.move(to: plan.gatewayPort)) != nil else { return }
     if options.port == nil {
       screen.note("moved the Gateway from port \(port) back to \(plan.gatewayPort), as in its files; --port \(port) keeps it")
     }
@@ -150,8 +154,10 @@ final class DemoSession {
     let command = "mesh-node apply -f \(NextCommands.quoted(folder))"
     do {
       let edited = try client.apply(ConfigSources.read([folder]), isDryRun: true).changes.contains { change in
-        [.created, .configured].contains(change.knownAction)
-          && (DemoGateway.presentName(change.name) != DemoGateway.name || demo.plan.gatewayPort == demo.plan.writtenPort)
+        // If the demo has moved the Gateway to another port, it differs from its file without any edit.
+        let isMovedGateway =
+          DemoGateway.presentName(change.name) == DemoGateway.name && demo.plan.gatewayPort != demo.plan.writtenPort
+        return [.created, .configured].contains(change.knownAction) && !isMovedGateway
       }
       return edited ? "\(folder) differs from the configuration in force; to use the files, run: \(command)" : nil
     } catch { return "\(folder) cannot be applied as it is; to see why, run: \(command)" }

@@ -80,7 +80,14 @@ struct SitesDemo {
     let deadline: ContinuousClock.Instant = .now + Self.startTime
     while true {
       guard try supervise() else { return .done }
-      do { if try join() { break } } catch  where ContinuousClock.now < deadline { continue }
+      do {
+        let areJoined = try join()
+        if areJoined { break }
+      } catch {
+        // Calls fail while the nodes start, so an error counts only after the deadline.
+        guard ContinuousClock.now < deadline else { throw error }
+        continue
+      }
       guard ContinuousClock.now < deadline else {
         throw CommandFailure("the sites do not serve Bookinfo; start over with: mesh-node demo --sites --fresh")
       }

@@ -119,6 +119,8 @@ extension Tour {
 
   // MARK: Failover
 
+  /// Kills the node that holds a role while pages are requested. Its roles must move within 2 s, a write must work at once,
+  /// no page may fail after those 2 s, and the node must catch up when it is started again.
   func killHolder(of role: String) throws {
     try apply(["reviews-v3.yaml"])
     let before = try client().call(AdminAPI.roles)
@@ -159,12 +161,12 @@ extension Tour {
     let restarted = ContinuousClock.now
     try demo.restart(victim)
     try restoreAll()
-    let revision = try demo.client(victim)?.call(AdminAPI.status)
+    let status = try demo.client(victim)?.call(AdminAPI.status)
     try expect(
-      (revision?.servedRevision ?? 0) >= report.revision,
-      "\(victim) catches up with revision \(report.revision), but serves \(revision?.servedRevision ?? 0)")
+      (status?.servedRevision ?? 0) >= report.revision,
+      "\(victim) catches up with revision \(report.revision), but serves \(status?.servedRevision ?? 0)")
     saw(
-      "\(victim) came back with its data after \(oneDecimal((ContinuousClock.now - restarted).inSeconds)) s and serves revision \(revision?.servedRevision ?? 0)"
+      "\(victim) came back with its data after \(oneDecimal((ContinuousClock.now - restarted).inSeconds)) s and serves revision \(status?.servedRevision ?? 0)"
     )
   }
 

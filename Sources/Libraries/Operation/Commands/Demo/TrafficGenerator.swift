@@ -40,6 +40,7 @@ final class TrafficGenerator: Sendable {
         var turn = client
         while !state.withLock({ $0.stopping }) {
           sleepUntil(next)
+          // After a slow answer, the client makes up for at most one interval, so that no burst follows.
           next = max(next + interval, .now - interval)
           record(Self.open(gateways.map { PageClient(address: $0, port: port) }, startingAt: turn))
           turn += 1

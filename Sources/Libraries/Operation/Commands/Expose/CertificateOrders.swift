@@ -35,6 +35,7 @@ struct CertificateOrders {
     if arguments.value("acme") != nil, arguments.value("issuer") != nil { throw UsageError("give either --acme or --issuer") }
   }
 
+  /// The ClusterIssuer that `--acme` describes; nil without that option.
   func newIssuer() throws -> (key: ObjectKey, document: String)? {
     guard let written = arguments.value("acme") else { return nil }
     guard let server = try? HTTPURL(parsing: Self.directories[written] ?? written, onlySecure: true) else {
@@ -61,23 +62,26 @@ struct CertificateOrders {
     let asksForNoIssuer = named == "none" && !all.contains { $0.name == named }
     let impliesNoIssuer = named == nil && (all.isEmpty || areExposed)
     guard asksForNoIssuer || impliesNoIssuer else { return try issuer(among: all) }
-    guard try reports().isEmpty else {
+    let areOrderedAlready = try !reports().isEmpty
+    if areOrderedAlready {
       if asksForNoIssuer {
         throw CommandFailure("the cluster orders these certificates; delete their Certificate objects first")
       }
       return try issuer(among: all)
     }
+    // Without an issuer, the user must have stored a Secret `NAME-tls` for each certificate.
     let secrets = Set(try client.objects("kind=secret&form=row&consistent=true").map { "\($0.namespace)/\($0.name)" })
     guard let lacking = names.first(where: { !secrets.contains("\(place(of: $0))/\($0)-tls") }) else { return nil }
-    let own =
+    let secretAdvice =
       "store your own certificate: mesh-node secret create tls \(lacking)-tls -n \(place(of: lacking)) --cert FILE --key FILE"
     if !asksForNoIssuer, !all.isEmpty { return try issuer(among: all) }
-    throw CommandFailure(asksForNoIssuer ? own : "\(Self.firstIssuer)\nfor a private name, \(own)")
+    throw CommandFailure(asksForNoIssuer ? secretAdvice : "\(Self.firstIssuerAdvice)\nfor a private name, \(secretAdvice)")
   }
 
-  private static let firstIssuer: String =
+  private static let firstIssuerAdvice: String =
     "name the certificate authority once, for example: --acme letsencrypt --email you@example.com"
 
+  /// The issuers in force that can serve all the Certificates. An Issuer can only if they all lie in its namespace.
   private func issuers() throws -> [ObjectKey] {
     try [ObjectKind.issuer, .clusterIssuer].flatMap { kind in
       try client.objects("kind=\(kind.rawValue)&form=row&consistent=true")
@@ -97,7 +101,7 @@ struct CertificateOrders {
     let used = Set(try reports().map(\.issuer)).filter(all.contains)
     if used.count == 1, let only = used.first { return only }
     if all.count == 1, let only = all.first { return only }
-    throw CommandFailure(all.isEmpty ? Self.firstIssuer : "choose an issuer with --issuer: \(known)")
+    throw CommandFailure(all.isEmpty ? Self.firstIssuerAdvice : "choose an issuer with --issuer: \(known)")
   }
 
   private func place(of name: String) -> String { places[name] ?? namespace }

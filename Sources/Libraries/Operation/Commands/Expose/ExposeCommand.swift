@@ -59,11 +59,14 @@ private struct ExposeCommand {
   private let orders: CertificateOrders
   /// The host names, including those that only redirect.
   private let hosts: [String]
+  /// What the command line asks for all hosts.
   private let exposure: Exposure
+  /// By host name, `exposure` with what differs for that host: its gateway VIPs, or a redirect in place of the target.
   private let variants: [String: Exposure]
   private let targetExists: Bool
   /// The document of a new ClusterIssuer.
   private let issuer: String?
+  /// The hosts whose failed orders are to be retried, each with the time of this run.
   private let attempts: [String: Int64]
   private var namespace: String { exposure.namespace }
   private var writer: ExposureWriter { ExposureWriter(client: client, namespace: namespace) }
@@ -82,27 +85,27 @@ private struct ExposeCommand {
     let options = try HostOptions(arguments)
     let path = try ExposeOperands.path(arguments)
     let namespace = arguments.value("namespace") ?? "default"
-    let written = (plain: try arguments.port("http-port"), secure: try arguments.port("https-port"))
+    let givenPorts = (plain: try arguments.port("http-port"), secure: try arguments.port("https-port"))
     self.arguments = arguments
     format = try arguments.format
     hosts = served + redirected
     client = try AdminClient(arguments)
 
     let objects = try ExposureState(asking: client).objects
-    let present = ExposedHost.all(among: objects).filter {
+    let exposedAlready = ExposedHost.all(among: objects).filter {
       $0.namespace == namespace && (served + redirected).contains($0.host)
     }
     let ports = (
-      plain: try written.plain ?? Self.common(present.compactMap(\.httpPort)) ?? 80,
-      secure: try written.secure ?? Self.common(present.compactMap(\.httpsPort)) ?? 443
+      plain: try givenPorts.plain ?? Self.common(exposedAlready.compactMap(\.httpPort)) ?? 80,
+      secure: try givenPorts.secure ?? Self.common(exposedAlready.compactMap(\.httpsPort)) ?? 443
     )
     guard ports.plain != ports.secure else { throw UsageError("--http-port and --https-port have to differ") }
-    let places = Dictionary(present.map { ($0.gateway.name, $0.certificateNamespace) }) { first, _ in first }
+    let places = Dictionary(exposedAlready.map { ($0.gateway.name, $0.certificateNamespace) }) { first, _ in first }
     orders = CertificateOrders(
       arguments: arguments, client: client, namespace: namespace, names: hosts.map(Exposure.name), places: places)
     let newIssuer = try orders.newIssuer()
     let target = try ExposeOperands.target(service, in: namespace, arguments, client)
-    let issuerKey = try newIssuer?.key ?? orders.issuerUnlessSupplied(areExposed: present.count == hosts.count)
+    let issuerKey = try newIssuer?.key ?? orders.issuerUnlessSupplied(areExposed: exposedAlready.count == hosts.count)
     var exposure = Exposure(namespace: namespace, service: target.name, port: target.port, issuer: issuerKey)
     (exposure.plainPort, exposure.securePort) = ports
     exposure.kind = target.kind
@@ -111,18 +114,19 @@ private struct ExposeCommand {
     exposure.addresses = arguments.allValues("address")
     var variants: [String: Exposure] = [:]
     for host in hosts {
-      var own = exposure
-      if own.addresses.isEmpty, !present.contains(where: { $0.host == host && !$0.isClosed }) {
-        own.addresses = ExposedHost.gatewayVIPs(in: ExposureCheck.addresses(of: host), among: objects)
+      var variant = exposure
+      // Without `--address`, a new or closed host gets the gateway VIPs to which its name resolves.
+      if variant.addresses.isEmpty, !exposedAlready.contains(where: { $0.host == host && !$0.isClosed }) {
+        variant.addresses = ExposedHost.gatewayVIPs(in: ExposureCheck.addresses(of: host), among: objects)
       }
       if redirected.contains(host) {
-        own.service = served[0]
-        own.kind = .redirect
-        own.path = nil
-        own.options = HostOptions()
-        own.options.hsts = options.hsts
+        variant.service = served[0]
+        variant.kind = .redirect
+        variant.path = nil
+        variant.options = HostOptions()
+        variant.options.hsts = options.hsts
       }
-      variants[host] = own
+      variants[host] = variant
     }
     self.exposure = exposure
     self.variants = variants
@@ -154,11 +158,11 @@ private struct ExposeCommand {
     let failures = arguments.flag("no-wait") ? [] : try await finish(&answer, until: deadline)
     try show(answer, as: format) { answer in
       zip(hosts, answer.checks).map { host, check in
-        let own = variants[host] ?? exposure
-        let target = own.kind == .address ? AddressForm.hostPort(own.service, own.port) : own.service
+        let variant = variants[host] ?? exposure
+        let target = variant.kind == .address ? AddressForm.hostPort(variant.service, variant.port) : variant.service
         guard check.passed else { return check.failures.isEmpty ? "\(check.url) is set up, and no request was tried" : "" }
         let answer = check.status.map { ", which answers \($0)" } ?? ""
-        return "\(check.url) \(own.kind == .redirect ? "redirects" : "leads") to \(target)\(answer)"
+        return "\(check.url) \(variant.kind == .redirect ? "redirects" : "leads") to \(target)\(answer)"
       }.filter { !$0.isEmpty }
     }
     guard failures.isEmpty else { throw CommandFailure(failures.joined(separator: "\n")) }

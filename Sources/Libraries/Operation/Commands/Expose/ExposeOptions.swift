@@ -35,6 +35,7 @@ extension HostOptions {
 
   init(_ arguments: Arguments) throws {
     self.init()
+    // Values are split at commas and spaces, except for groups, whose names may contain both.
     func list(_ name: String) throws(UsageError) -> [String]? {
       let values: [String] = arguments.allValues(name).flatMap {
         name == "allow-group" ? [$0[...]] : $0.split { $0 == "," || $0 == " " }
@@ -151,17 +152,22 @@ enum ExposeOperands {
     var exists: Bool = true
   }
 
+  /// Finds what the first operand names. That is a service of the namespace, else the host name of another service or a
+  /// ServiceEntry, else an address outside the mesh. An unknown short name with a port is a service that has yet to start.
   static func target(_ written: String, in namespace: String, _ arguments: Arguments, _ client: AdminClient) throws -> Target {
-    let (name, attached): (String, UInt16?) = try split(written)
-    let option: UInt16? = try arguments.port("port")
-    let portsAgree: Bool = attached == nil || option == nil || attached == option
+    let (name, operandPort): (String, UInt16?) = try split(written)
+    let optionPort: UInt16? = try arguments.port("port")
+    let portsAgree: Bool = operandPort == nil || optionPort == nil || operandPort == optionPort
     guard portsAgree else { throw UsageError("'\(written)' and --port name different ports") }
-    let wanted: UInt16? = attached ?? option
-    let all = try client.call(AdminAPI.services, query: "from=\(GatewayDefinition.defaultNamespace)")
-    let own = try client.call(AdminAPI.services).filter { $0.namespace == namespace }
+    let wanted: UInt16? = operandPort ?? optionPort
+    let seenByGateways = try client.call(AdminAPI.services, query: "from=\(GatewayDefinition.defaultNamespace)")
+    let inNamespace = try client.call(AdminAPI.services).filter { $0.namespace == namespace }
     let isShort: Bool = !name.contains(".") && !name.contains(":")
-    let service: ServiceInfo? = own.first { isShort && $0.host.hasPrefix("\(name).\(namespace).svc.") }
-    guard let found = service ?? (own + all).first(where: { $0.host == name || $0.host.hasPrefix(name + ".svc.") }) else {
+    let service: ServiceInfo? = inNamespace.first { isShort && $0.host.hasPrefix("\(name).\(namespace).svc.") }
+    guard
+      let found = service
+        ?? (inNamespace + seenByGateways).first(where: { $0.host == name || $0.host.hasPrefix(name + ".svc.") })
+    else {
       if !isShort || name == "localhost" {
         guard let wanted else {
           throw UsageError("\(name) is no service of the mesh; give its port, as in \(AddressForm.hostPort(name, 8000))")
@@ -170,7 +176,7 @@ enum ExposeOperands {
       }
       // If the user gives a port, the service need not be running yet.
       if let wanted { return Target(name: name, port: wanted, exists: false) }
-      let near = Spelling.nearest(to: name, among: own.map(\.name)).map { "did you mean '\($0)'?" }
+      let near = Spelling.nearest(to: name, among: inNamespace.map(\.name)).map { "did you mean '\($0)'?" }
       throw CommandFailure("there is no service '\(name)' in \(namespace); \(near ?? "start it first, or name its --port")")
     }
     if service?.absent == true, let wanted { return Target(name: name, port: wanted, exists: false) }
@@ -181,6 +187,7 @@ enum ExposeOperands {
     return service == nil ? Target(name: found.host, port: port, kind: .hostname) : Target(name: name, port: port)
   }
 
+  /// Splits a target such as `web`, `web:8000`, `:8000` or `http://[::1]:8000`. The port is nil unless it is written.
   private static func split(_ written: String) throws(UsageError) -> (name: String, port: UInt16?) {
     if AddressForm.isAddress(written) { return (written, nil) }
     guard !written.lowercased().hasPrefix("https://") else {

@@ -84,14 +84,15 @@ struct ExposureCheck {
 
   /// Finds names that resolve to an address of this cluster that does not serve them. Outside addresses may be NAT or a CDN.
   private func misdirections(among objects: [MeshObject]) throws -> [String] {
-    let own = ExposedHost.all(among: objects).filter { $0.host == host && $0.namespace == exposure.namespace }.flatMap(
-      \.addresses)
-    var others = ExposedHost.gatewayVIPs(in: Self.addresses(of: host), among: objects)
-    if !own.isEmpty {
-      let ofNodes = try client.call(AdminAPI.gateways).flatMap(\.addresses)
-      others += Self.addresses(of: host).filter(ofNodes.contains)
+    let exposed = ExposedHost.all(among: objects).filter { $0.host == host && $0.namespace == exposure.namespace }
+    let servedAt = exposed.flatMap(\.addresses)
+    var resolvedInCluster = ExposedHost.gatewayVIPs(in: Self.addresses(of: host), among: objects)
+    // A Gateway that names no address is served at the gateways' own addresses, so those are wrong only if it names some.
+    if !servedAt.isEmpty {
+      let gatewayAddresses = try client.call(AdminAPI.gateways).flatMap(\.addresses)
+      resolvedInCluster += Self.addresses(of: host).filter(gatewayAddresses.contains)
     }
-    return others.filter { !own.map(AddressForm.canonical).contains($0) }.map {
+    return resolvedInCluster.filter { !servedAt.map(AddressForm.canonical).contains($0) }.map {
       "its name has the address \($0), where it is not served; correct the DNS record, or run expose with --address \($0)"
     }
   }

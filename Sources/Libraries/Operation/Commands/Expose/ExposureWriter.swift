@@ -22,11 +22,11 @@ struct ExposureWriter {
 
   /// Plans a removal using its own dry run, and repeats the dry run only if that changed the plan.
   func judgedRemoval(_ plan: (GatewayComparison?) -> ExposureChange) throws -> ExposureChange {
-    let plain = plan(nil)
-    guard plain.refusals.isEmpty else { return plain }
-    let trial = try preview(plain)
-    let removal = plan(trial.comparison)
-    return removal.dropped == plain.dropped ? Self.judged(removal, by: trial) : try judged(removal)
+    let draft = plan(nil)
+    guard draft.refusals.isEmpty else { return draft }
+    let draftPreview = try preview(draft)
+    let removal = plan(draftPreview.comparison)
+    return removal.dropped == draft.dropped ? Self.judged(removal, by: draftPreview) : try judged(removal)
   }
 
   private static func judged(_ planned: ExposureChange, by answer: GatewayPreviewAnswer) -> ExposureChange {
@@ -41,24 +41,32 @@ struct ExposureWriter {
   }
 
   /// Applies the change. The node refuses the writes if the configuration has changed since the dry run.
+  ///
+  /// There are up to three steps, whose reports are merged into one: moving a host from Istio's objects to the Gateway API,
+  /// writing the objects, and deleting those that are no longer used.
   func carryOut(_ change: ExposureChange, at revision: UInt64, isDryRun: Bool = false) throws -> ApplyReport {
     var reports: [ApplyReport] = []
-    var present = revision
-    if !change.bridge.isEmpty {
-      _ = try apply(change.written + change.secrets, at: present, isDryRun: true)
-      present = try apply(change.bridge, at: present, isDryRun: false).revision
-      var handover = try client.delete(change.obsolete, at: present)
+    var expectedRevision = revision
+    let movesFromIstio = !change.bridge.isEmpty
+    if movesFromIstio {
+      // Make sure that the final objects would be accepted, before anything is changed.
+      _ = try apply(change.written + change.secrets, at: expectedRevision, isDryRun: true)
+      expectedRevision = try apply(change.bridge, at: expectedRevision, isDryRun: false).revision
+      var handover = try client.delete(change.obsolete, at: expectedRevision)
       handover.findings = []
-      present = handover.revision
+      expectedRevision = handover.revision
       reports.append(handover)
     }
-    if !change.written.isEmpty { reports.append(try apply(change.written + change.secrets, at: present, isDryRun: isDryRun)) }
+    if !change.written.isEmpty {
+      reports.append(try apply(change.written + change.secrets, at: expectedRevision, isDryRun: isDryRun))
+    }
+    // A removal writes nothing, or only the Gateways that it closes.
     let isRemoval = change.written.allSatisfy { $0.key.kind == .kubernetesGateway }
     // Drop the findings about a closed Gateway, since they concern policies that are deleted next.
     if isRemoval, !reports.isEmpty { reports[0].findings = [] }
-    // A dry run skips the deletion, since it has not written the route that makes these objects unused.
+    // Unless it is a removal, a dry run skips the deletion, since it has not written the route that makes these objects unused.
     if !change.dropped.isEmpty, !isDryRun || isRemoval {
-      reports.append(try client.delete(change.dropped, at: reports.isEmpty ? present : nil, dryRun: isDryRun))
+      reports.append(try client.delete(change.dropped, at: reports.isEmpty ? expectedRevision : nil, dryRun: isDryRun))
     }
     guard var report = reports.last else { throw CommandFailure("there is nothing to change") }
     report.changes = reports.flatMap(\.changes)
@@ -66,7 +74,8 @@ struct ExposureWriter {
       // Drop these findings: the dry run checked all steps together, and a shared port is only reported on the first run.
       ![Finding.Code.widenedAccess, Finding.Code.gatewayPort, Finding.Code.sharedGatewayPort].contains(finding.code)
     }
-    if report.changes.contains(where: { $0.knownAction == .created && $0.kind == ObjectKind.httpRoute.rawValue }) {
+    let isFirstRun = report.changes.contains { $0.knownAction == .created && $0.kind == ObjectKind.httpRoute.rawValue }
+    if isFirstRun {
       report.findings += reports.flatMap(\.findings).filter { $0.code == Finding.Code.sharedGatewayPort }.prefix(1)
     }
     return report

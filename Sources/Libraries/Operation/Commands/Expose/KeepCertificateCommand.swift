@@ -49,8 +49,9 @@ private struct KeepCertificateCommand {
     }
     hosts = try arguments.operands.map { try ExposeOperands.host($0) }
     // Hash the hosts into the name, so that commands with different hosts do not share a Certificate.
-    let others = hosts.count == 1 ? "" : "-\(String(FNV1a.hash(hosts.sorted().joined(separator: " ").utf8) >> 40, radix: 16))"
-    name = "\(Exposure.name(of: hosts[0]))\(others).files"
+    let hashSuffix =
+      hosts.count == 1 ? "" : "-\(String(FNV1a.hash(hosts.sorted().joined(separator: " ").utf8) >> 40, radix: 16))"
+    name = "\(Exposure.name(of: hosts[0]))\(hashSuffix).files"
     orders = CertificateOrders(
       arguments: arguments, client: try AdminClient(arguments), namespace: arguments.value("namespace") ?? "default",
       names: [name])

@@ -20,6 +20,7 @@ struct Maintenance {
     return SystemService.hasLeft ? SystemService.joinAfterLeaving : "sudo systemctl start mesh-node"
   }
 
+  /// The units that ran when the maintenance began.
   private var recorded: [AttachedUnit] {
     Set(Self.recordPaths.flatMap { HostFile.lines($0) ?? [] }).sorted().compactMap { try? AttachedUnit(String($0)) }
   }
@@ -77,12 +78,13 @@ struct Maintenance {
     return missing.isEmpty ? nil : "not healthy: \(missing.joined(separator: ", "))"
   }
 
+  /// Why the node should not stop now: it has workloads that are no attached units, or the cluster would lose its quorum.
   private func obstacle() throws -> String? {
     let attached = AttachedUnit.all.compactMap(Self.workload)
-    let others = try ownWorkloads().map { "\($0.namespace)/\($0.name)" }.filter { !attached.contains($0) }
-    guard others.isEmpty else {
-      return
-        "\(others.joined(separator: ", ")) would run on without the node, as only attached units are stopped: stop these first"
+    let unattached = try ownWorkloads().map { "\($0.namespace)/\($0.name)" }.filter { !attached.contains($0) }
+    guard unattached.isEmpty else {
+      let names = unattached.joined(separator: ", ")
+      return "\(names) would run on without the node, as only attached units are stopped: stop these first"
     }
     let margin = try client.voterMargin()
     guard let loss = margin.lossOfQuorum(without: client.node) else { return nil }

@@ -24,10 +24,12 @@ struct Table {
   /// comma-separated list that does not fit, it continues on the next line.
   func fitted(to width: Int, columnsMin: Int) -> Table {
     let widths = self.widths
-    let count =
-      (columnsMin...heads.count).last { count in widths.prefix(count).reduce(0, +) + gap * (count - 1) <= width } ?? columnsMin
+    func fits(_ count: Int) -> Bool { widths.prefix(count).reduce(0, +) + gap * (count - 1) <= width }
+    let count = (columnsMin...heads.count).last(where: fits) ?? columnsMin
     var table = Table(columns: Array(heads.prefix(count)), states: stateColumns)
-    let wrap = WordWrap(width: width - widths.prefix(count - 1).reduce(0) { $0 + $1 + gap }, separator: ",")
+    let lastColumnStart: Int = widths.prefix(count - 1).reduce(0) { $0 + $1 + gap }
+    let wrap = WordWrap(width: width - lastColumnStart, separator: ",")
+    // A row becomes one row for each line of its last cell. The other cells are filled only in the first.
     table.rows = rows.flatMap { row in
       wrap(row[count - 1].split(separator: ",", omittingEmptySubsequences: false)).enumerated().map { line, text in
         row.prefix(count - 1).map { line == 0 ? $0 : "" } + [text]

@@ -53,6 +53,7 @@ public enum Terminal {
   static func redraw(_ lines: [String]) {
     let rows = Int(cl_terminal_rows(STDOUT_FILENO))
     let shown = rows > 1 && lines.count >= rows ? lines.prefix(rows - 2) + ["… a larger window shows more"] : lines[...]
+    // Turn line wrapping off, go to the top, erase each line before writing it, erase the rest, and turn wrapping on again.
     write("\u{1B}[?7l\u{1B}[H" + shown.map { "\u{1B}[K\(clean($0))\n" }.joined() + "\u{1B}[J\u{1B}[?7h")
   }
 

@@ -59,6 +59,7 @@ extension Command {
     let source = ConfigSource(name: "secret \(name)", bytes: values.document(name: name, namespace: namespace))
     let isDryRun = arguments.flag("dry-run")
     let waits = arguments.flag("wait")
+    // Without `--replace`, the Secret must not exist. The revision makes sure that nobody creates it after that check.
     func apply(on revision: UInt64?) throws -> ApplyReport {
       if revision != nil, try client.objects(query).contains(where: { $0.name == name }) {
         throw CommandFailure("the Secret \(namespace)/\(name) already exists; add --replace to replace all its values")

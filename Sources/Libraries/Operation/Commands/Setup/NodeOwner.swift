@@ -21,7 +21,8 @@ extension ClusterFile {
   /// The node goes on as root if its data belongs to root already, or if the user could not read the cluster file or write the log.
   public func userInsteadOfRoot(of node: Node, logFile: String?) -> HostUser? {
     guard geteuid() == 0, Self.owner(of: dataDirectory(of: node)) != 0, let user = packageUser else { return nil }
-    if (try? asOwner { Self.mayUse(path, R_OK) && logFile.map(Self.mayWrite) != false }) == true { return user }
+    let userHasAccess: Bool? = try? asOwner { Self.mayUse(path, R_OK) && (logFile.map(Self.mayWrite) ?? true) }
+    if userHasAccess == true { return user }
     Terminal.warn(
       "the node runs as root, since \(user.name) cannot use its cluster file or log; the service cannot use its data")
     return nil

@@ -22,6 +22,7 @@ struct OwnAddress {
     let port: UInt16 = MeshPorts(of: token).mesh
     listen = arguments.value("listen")
     let written: String? = arguments.value("address")
+    // Nothing has to be found out if `--address` comes with `--listen`, or is an address of this host.
     if let written,
       listen != nil || ClusterFile.interfaceAddresses.contains(AddressForm.canonical(written))
         || AddressForm.isLoopback(written)
@@ -30,13 +31,19 @@ struct OwnAddress {
       return
     }
     let routed: Result<String, any Error> = Result { try token.sourceAddress(besides: arguments.value("second-address")) }
-    let own: String = try listen ?? (try? routed.get()) ?? written ?? routed.get()
+    // The lack of a route is an error only if no option gives an address.
+    let localAddress: String = try listen ?? (try? routed.get()) ?? written ?? routed.get()
     let contacts: [IPAddress] = token.peers.prefix(Self.contactsAsked).compactMap { IPAddress($0.address) }
-    let seen: String? = IPAddress(own).flatMap { Self.translation(of: $0, seenBy: contacts, port: port) }?.description
-    address = written ?? seen ?? own
-    if AddressForm.canonical(address) == seen { listen = own }
+    let translated: IPAddress? = IPAddress(localAddress).flatMap { Self.translation(of: $0, seenBy: contacts, port: port) }
+    let natAddress: String? = translated?.description
+    address = written ?? natAddress ?? localAddress
+    if AddressForm.canonical(address) == natAddress { listen = localAddress }
   }
 
+  /// The address to which NAT translates `own`; nil without NAT, or if that address does not lead back to this host.
+  ///
+  /// Each member that is asked says where it sees the connection come from, and connects back to the mesh port there.
+  /// A connection that waits at the listener therefore proves the way back.
   private static func translation(of own: IPAddress, seenBy contacts: [IPAddress], port: UInt16) -> IPAddress? {
     guard !own.isLoopback, let listener = try? Listener(on: .ip(own, port: port)) else { return nil }
     var seen: Set<IPAddress> = []

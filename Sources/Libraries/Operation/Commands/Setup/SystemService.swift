@@ -55,6 +55,7 @@ struct SystemService {
   /// Starts the node and waits for it. After a failure a new cluster file and restored data are removed, so that the command can be repeated.
   ///
   /// - Parameter text: nil keeps the file that is there. Otherwise the files of a node that has left are moved away.
+  /// - Returns: the node's status once `isDone` holds, and the summary of the restore if there was one.
   func setUp(
     clusterFile text: String?, restoring source: (any RestorableBackup)? = nil, isDone: (NodeStatus) -> Bool
   ) async throws -> (status: NodeStatus, restored: [String]?) {
@@ -82,9 +83,9 @@ struct SystemService {
         try file.asOwner { try source.restore(into: file) }
       }
       // The ports of restored Gateways may be in use on this host, which is easier to fix with the node running.
-      return (
-        try await start(file) { isDone($0) || (source != nil && $0.consensus.leader != nil && $0.uptimeSeconds > 5) }, restored
-      )
+      // So a restored node need not become ready: it is enough that it has a leader and has run for some seconds.
+      let status = try await start(file) { isDone($0) || (source != nil && $0.consensus.leader != nil && $0.uptimeSeconds > 5) }
+      return (status, restored)
     } catch {
       try? Systemctl.run("stop", InstalledNode.unit)
       if unlink(path) == 0 { Terminal.errorLine("the node is stopped and \(path) removed, so you can repeat the command") }

@@ -48,9 +48,11 @@ final class WorkloadSupervisor {
   private var request: WorkloadRequest { connection.request }
   private var registration: WorkloadEventLine? { connection.registration }
 
+  /// Registers the workload, starts its command, and follows both until the command ends or a signal stops it.
   func run() throws -> ExitStatus {
     defer {
       xds?.stop()
+      // The node takes an unannounced end for a crash, so withdraw the workload unless that is done or it did crash.
       if request.announcesEnd == true, !stopping, !hasCrashed, let registration, connection.descriptor != nil {
         _ = try? client.withdraw(registration.workload, in: request.namespace)
       }
@@ -118,6 +120,7 @@ final class WorkloadSupervisor {
     }
   }
 
+  /// Prints an event of the node. A `registered` event starts the command, or restarts it if its outbound proxy has changed.
   private func handle(_ event: WorkloadEventLine) throws {
     // `beginStop` has already reported the withdrawal.
     if stopping, event.event == "withdrawn" { return }
@@ -127,6 +130,7 @@ final class WorkloadSupervisor {
     let formerProxy = outboundProxy
     outboundProxy = Self.outboundProxy(event)
     if child == nil {
+      // With xDS, `maintainDataPlane` starts the command.
       if xds != nil { return }
       if !command.isEmpty { return try startCommand(event) }
       container?.registered()
@@ -185,6 +189,7 @@ final class WorkloadSupervisor {
     let isClean = [.status(0), .status(143), .signal(SIGTERM), .signal(SIGINT), .signal(SIGHUP), .signal(SIGPIPE)].contains(
       reason)
     hasCrashed = !isClean && request.announcesEnd == true
+    // A workload without a port announces no end, so its crash has to be reported.
     if !isClean, request.port == 0, let registration, connection.descriptor != nil {
       let body = ["workload": registration.workload, "namespace": request.namespace, "reason": "crash"]
       _ = try? client.call(AdminAPI.withdraw, body, timeout: .seconds(2))

@@ -65,7 +65,10 @@ final class XDSLauncher {
         "waiting for the configuration of \(registration.workload): its user has to reach \(options.socket); see: mesh-node status"
       )
     }
-    guard let proxy = sidecarProxy(registration) else { return written.keys.contains { $0 != Self.grpcFile } }
+    guard let proxy = sidecarProxy(registration) else {
+      // Besides its own bootstrap file, gRPC needs the certificate files. For an Envoy gateway, Envoy's bootstrap file counts.
+      return written.keys.contains { $0 != Self.grpcFile }
+    }
     return (try? BlockingConnection(to: proxy, timeout: .seconds(1))) != nil
   }
 
@@ -86,7 +89,9 @@ final class XDSLauncher {
       page.status == 200
     {
       let lines = page.body.split(separator: UInt8(ascii: "\n")).map { String(decoding: $0, as: UTF8.self) }
-      guard lines.contains(where: { $0.contains("_active: ") && !$0.hasSuffix(": 0") }), Signals.pending().isEmpty else {
+      // Each line has the form `http.NAME.downstream_rq_active: 3`.
+      let hasActiveRequests = lines.contains { $0.contains("_active: ") && !$0.hasSuffix(": 0") }
+      guard hasActiveRequests, Signals.pending().isEmpty else {
         return
       }
       Signals.wait(on: [], timeout: .milliseconds(50))

@@ -14,10 +14,11 @@ extension ClusterFile {
   {
     // A joined node's file lists peers as of the join, and this host may have taken one of their addresses since.
     if hasJoined, hasData(nodes[0]) { return nodes[0] }
-    let stored = nodes.filter { hasData($0) && !isUnused($0) }
-    let possible = stored.isEmpty ? nodes : stored
-    let here = possible.filter { !addresses.isDisjoint(with: $0.hosts.all) || $0.address.hasPrefix("127.") }
-    let candidates = here.isEmpty ? possible : here
+    // Narrow the nodes down by their data, and then by their addresses. A test that no node passes is skipped.
+    let withUsedData = nodes.filter { hasData($0) && !isUnused($0) }
+    let possible = withUsedData.isEmpty ? nodes : withUsedData
+    let withLocalAddress = possible.filter { $0.hosts.all.contains(where: addresses.contains) || $0.address.hasPrefix("127.") }
+    let candidates = withLocalAddress.isEmpty ? possible : withLocalAddress
     return candidates.first(where: hasData) ?? candidates[0]
   }
 
@@ -36,7 +37,8 @@ extension ClusterFile {
     guard !hasJoined, stored.name != addressed.name,
       addressed.socketAddresses(port: ports.link).allSatisfy({ (try? Listener.checkAvailable($0)) != nil })
     else { return nil }
-    return (try? DirectoryLock(directory: dataDirectory(of: stored))) == nil ? addressed : nil
+    let storedNodeRuns = (try? DirectoryLock(directory: dataDirectory(of: stored))) == nil
+    return storedNodeRuns ? addressed : nil
   }
 
   /// The content of `node.json`, which identifies the node that owns a data directory.

@@ -10,15 +10,16 @@ extension ClusterFile {
 
   /// Returns the cluster file's text with the grant added, preserving everything else as written.
   public static func adding(_ grant: WorkloadGrant, to bytes: [UInt8], path: String) throws(ClusterFileError) -> [UInt8] {
-    let before = try ClusterFile(parsing: bytes, path: path).workloadUsers
+    let existingGrants = try ClusterFile(parsing: bytes, path: path).workloadUsers
     var text = String(decoding: bytes, as: UTF8.self)
     if let list = text.firstMatch(of: #/"workloadUsers"\s*:\s*\[/#) {
-      text.insert(contentsOf: "\n    \(grant.json)\(before.isEmpty ? "" : ",")", at: list.range.upperBound)
+      text.insert(contentsOf: "\n    \(grant.json)\(existingGrants.isEmpty ? "" : ",")", at: list.range.upperBound)
     } else if let brace = text.firstIndex(of: "{") {
       text.insert(contentsOf: "\n  \"workloadUsers\": [\n    \(grant.json)\n  ],", at: text.index(after: brace))
     }
+    // Validate the grant by itself, so that its errors are reported as such. Then check that the edit has added exactly it.
     for node in YAMLParser.parse(Array(grant.json.utf8)).documents { _ = try WorkloadGrant(node, path: "the new grant") }
-    guard (try? ClusterFile(parsing: Array(text.utf8), path: path))?.workloadUsers == [grant] + before else {
+    guard (try? ClusterFile(parsing: Array(text.utf8), path: path))?.workloadUsers == [grant] + existingGrants else {
       throw ClusterFileError("\(path) is not plain JSON; add this to its list workloadUsers yourself: \(grant.json)")
     }
     return Array(text.utf8)

@@ -7,7 +7,8 @@ struct ClusterFileObject {
   private let what: String
   private let position: SourcePosition
   private let entries: [YAMLEntry]
-  private var known: [String] = []
+  /// The keys that have been asked for, whether or not the object has them.
+  private var readKeys: [String] = []
 
   init(_ node: YAMLNode, path: String, what: String) throws(ClusterFileError) {
     guard case .mapping(let entries) = node.value else {
@@ -36,7 +37,7 @@ struct ClusterFileObject {
 
   /// The value of a key. Null and an empty string count as absent.
   private mutating func node(_ key: String) -> YAMLNode? {
-    if !known.contains(key) { known.append(key) }
+    if !readKeys.contains(key) { readKeys.append(key) }
     guard let value = entries.first(where: { $0.key == key })?.value else { return nil }
     switch value.value {
     case .null, .string(""): return nil
@@ -110,11 +111,11 @@ struct ClusterFileObject {
 
   /// Rejects unknown keys, which are those that were never read.
   func finish() throws(ClusterFileError) {
-    guard let stranger = entries.first(where: { !known.contains($0.key) }) else { return }
-    let near = Spelling.nearest(to: stranger.key, among: known).map { "did you mean '\($0)'? " } ?? ""
+    guard let unknown = entries.first(where: { !readKeys.contains($0.key) }) else { return }
+    let near = Spelling.nearest(to: unknown.key, among: readKeys).map { "did you mean '\($0)'? " } ?? ""
     throw ClusterFileError(
-      "\(path):\(stranger.position.line):\(stranger.position.column): unknown key '\(stranger.key)' in \(what); "
-        + "\(near)it may hold \(known.sorted().joined(separator: ", "))")
+      "\(path):\(unknown.position.line):\(unknown.position.column): unknown key '\(unknown.key)' in \(what); "
+        + "\(near)it may hold \(readKeys.sorted().joined(separator: ", "))")
   }
 }
 

@@ -14,16 +14,18 @@ struct DemoLayout {
 
   func lines(commands: NextCommands, events: [String]) -> [String] {
     let head = [title, address, ""]
-    let next =
+    let commandLines =
       [Terminal.styled("In a second terminal, in this folder:", .dim)]
       + commands.brief(columns: columns - 2).map { "  \($0)" } + [""]
-    var foot = [leaderless] + traffic + [""] + next
+    var foot = [leaderless] + traffic + [""] + commandLines
     let nodes = nodeLines(atMost: max(4, rows - head.count - foot.count - Self.eventLinesMin))
-    if view.traffic?.outage != nil, rows - head.count - foot.count - nodes.count < 2 { foot.removeLast(next.count) }
+    let lacksRoomForEvents = rows - head.count - foot.count - nodes.count < 2
+    if view.traffic?.outage != nil, lacksRoomForEvents { foot.removeLast(commandLines.count) }
     let room = rows - head.count - foot.count - nodes.count
     let processes = room >= workloadLines.count + Self.eventLinesMin ? workloadLines : []
-    let told = events.flatMap(WordWrap(width: columns).cutting).suffix(max(0, min(room - processes.count, Self.eventLinesMax)))
-    return head + nodes + processes + foot + told.map { Terminal.styled($0, .yellow) }
+    let eventLineCount = max(0, min(room - processes.count, Self.eventLinesMax))
+    let eventLines = events.flatMap(WordWrap(width: columns).cutting).suffix(eventLineCount)
+    return head + nodes + processes + foot + eventLines.map { Terminal.styled($0, .yellow) }
   }
 
   private var title: String {
@@ -62,6 +64,7 @@ struct DemoLayout {
       }
       return table.fitted(to: columns, columnsMin: 5).lines
     }
+    // The table's heading takes one line. If not all nodes fit, "and N more" takes another, and the urgent nodes come first.
     let fits = view.members.count < count
     let urgent = view.members.filter { $0.state != "alive" || !$0.roles.isEmpty }
     let shown = fits ? view.members : Array((urgent + view.members.filter { !urgent.contains($0) }).prefix(count - 2))
