@@ -40,13 +40,13 @@ public distributed actor ConfigActor: MeshActor {
   private let hostGrants: HostGrants
   private let otherSites: @Sendable () -> [SiteView]
   private let proposals: RemoteProposals
-  private let decided: RemoteDecision.Report
+  private let audit: RemoteDecision.Report
   private var decoded = DecodedObjects()
   /// The index of `decoded` that validation uses.
   private var configuration: ConfigurationIndex
   /// The cached result of `references()`, with the state of the registry and the addresses that it was derived from.
-  private var registered: (mark: UInt64, addresses: AddressTable, settings: ReferenceRules.Settings)?
-  private var order = SubmissionQueue()
+  private var cachedReferences: (mark: UInt64, addresses: AddressTable, settings: ReferenceRules.Settings)?
+  private var submissions = SubmissionQueue()
   private var pending = PendingConfiguration()
   private var hasCaughtUp = false
 
@@ -57,7 +57,7 @@ public distributed actor ConfigActor: MeshActor {
     wallSeconds: @escaping @Sendable () -> Int64, decided: @escaping RemoteDecision.Report,
     actorSystem: SocketActorSystem
   ) {
-    self.decided = decided
+    audit = decided
     proposals = RemoteProposals(cluster: cluster, decided: decided)
     self.wallSeconds = wallSeconds
     self.isolatesTenants = isolatesTenants
@@ -76,7 +76,7 @@ public distributed actor ConfigActor: MeshActor {
   /// Throws `notHolder` when this node may not act under the configuration role at this moment.
   public distributed func submit(_ change: ConfigChange) async throws -> ConfigReply {
     let reply = try await carryOut(change)
-    if let caller = RemoteCall.caller, !change.isDryRun { decided(RemoteDecision(change, reply, from: caller)) }
+    if let caller = RemoteCall.caller, !change.isDryRun { audit(RemoteDecision(change, reply, from: caller)) }
     return reply
   }
 
@@ -93,22 +93,27 @@ public distributed actor ConfigActor: MeshActor {
   }
 
   private enum HandedOver {
+    /// The change is refused, a dry run, or committed already.
     case answered(ConfigReply)
+    /// The change is in this leader's Raft log, and not committed yet.
     case placed(Placed)
+    /// Another change came first, so this one has to be validated again.
     case overtaken
   }
 
   private struct Placed {
     let proposal: PlacedProposal
     let decision: ConfigurationDecision
+    /// What `PendingConfiguration.note` has returned for the change.
     let generation: UInt64
   }
 
   /// Validates one change at a time, and appends it to the Raft log after the changes in flight.
   private func handOver(_ change: ConfigChange, _ attempt: Int) async throws -> HandedOver {
-    if try !order.tryTake() { await withCheckedContinuation { order.wait($0) } }
-    defer { order.leave() }
+    if try !submissions.tryTake() { await withCheckedContinuation { submissions.wait($0) } }
+    defer { submissions.leave() }
     if !hasCaughtUp, !change.isDryRun { try await catchUp() }
+    // If many objects have to be decoded, take the publisher's copies.
     let served = decoded.isFarBehind(pending.base(cluster.view.control)) ? await snapshots.decoded : nil
     let role = cluster.view.control.roles[.configuration]
     guard role.holder == cluster.local.name else { throw notHolder() }
@@ -117,9 +122,9 @@ public distributed actor ConfigActor: MeshActor {
       throw MeshError(.unavailable, "\(cluster.local.name) joined just now and has no key of the Secrets yet")
     }
     let base = pending.base(cluster.view.control)
-    let admission = CrashWatch.excusing("validating a change") {
-      CanaryAdmission(decide(change, on: base, reusing: served), of: change, on: base, at: cluster.clock.milliseconds()) {
-        [cluster] in
+    let admission = CrashWatch.excusing("validating a change") { () -> CanaryAdmission in
+      let validated = decide(change, on: base, reusing: served)
+      return CanaryAdmission(validated, of: change, on: base, at: cluster.clock.milliseconds()) { [cluster] in
         cluster.view.workloadRecords(in: $0)
       }
     }
@@ -204,6 +209,7 @@ public distributed actor ConfigActor: MeshActor {
     MeshError(.tooLarge, "the configuration would exceed the limit on \(limit.words)")
   }
 
+  /// Brings the index up to `state`, validates the change on it, and reviews what the change does to gateways.
   private func decide(_ change: ConfigChange, on state: ControlState, reusing served: DecodedObjects?) -> ConfigurationDecision
   {
     switch decoded.change(to: state, secrets: cluster.secrets, reusing: served) {
@@ -221,11 +227,13 @@ public distributed actor ConfigActor: MeshActor {
     )
     .withinQuotas(change, state, configuration)
     .checkingLogins(change, state, configuration, cluster)
-    guard let atGateways = GatewayChange(of: decision, configuration, settings, cluster.secrets) else { return decision }
+    guard let gatewayChange = GatewayChange(of: decision, configuration, settings, cluster.secrets) else { return decision }
     let isDeletion = if case .delete = change.operation { true } else { false }
-    let ofAccess = GatewayReview(of: atGateways, refusesLostLogins: isDeletion && state.rights.isHardened) { gatewayDryRun() }
-    let ofPorts = GatewayPortReview(of: atGateways, sites: settings.gatewaySites) { gatewayDryRun() }
-    return decision.adding((ofAccess?.findings ?? []) + (ofPorts?.findings ?? []), to: change)
+    let accessReview = GatewayReview(of: gatewayChange, refusesLostLogins: isDeletion && state.rights.isHardened) {
+      gatewayDryRun()
+    }
+    let portReview = GatewayPortReview(of: gatewayChange, sites: settings.gatewaySites) { gatewayDryRun() }
+    return decision.adding((accessReview?.findings ?? []) + (portReview?.findings ?? []), to: change)
   }
 
   private func gatewayDryRun() -> GatewayDryRun? { snapshots.gatewayDryRun(in: cluster.view) }
@@ -252,7 +260,7 @@ public distributed actor ConfigActor: MeshActor {
       throw MeshError(.unavailable, "\(cluster.local.name) has not been given the key of the Secrets itself")
     }
     if let caller = RemoteCall.caller {
-      decided(RemoteDecision(subject: .command(AuditedCommand("share-secrets-key")), node: caller, person: ""))
+      audit(RemoteDecision(subject: .command(AuditedCommand("share-secrets-key")), node: caller, person: ""))
     }
     return key
   }
@@ -268,13 +276,13 @@ public distributed actor ConfigActor: MeshActor {
     let view = cluster.view
     let isolatesTenants = view.control.settings.isolatesTenants ?? isolatesTenants
     let sites = otherSites()
-    if registered?.settings.isolatesTenants != isolatesTenants { registered = nil }
+    if cachedReferences?.settings.isolatesTenants != isolatesTenants { cachedReferences = nil }
     // Only workload entries invalidate the settings. Node entries do not, since each node rewrites its own per revision.
-    if let known = registered, view.control.addresses.changes(since: known.addresses).freed.isEmpty,
-      view.registry.keysChanged(since: known.mark)?.contains(where: { $0.kind == .workload }) == false
+    if let cached = cachedReferences, view.control.addresses.changes(since: cached.addresses).freed.isEmpty,
+      view.registry.keysChanged(since: cached.mark)?.contains(where: { $0.kind == .workload }) == false
     {
-      registered = (view.registry.changeMark, view.control.addresses, known.settings)
-      return known.settings.importing(from: sites)
+      cachedReferences = (view.registry.changeMark, view.control.addresses, cached.settings)
+      return cached.settings.importing(from: sites)
     }
     var settings = ReferenceRules.Settings(registeredIn: view, domain: domain)
     settings.isolatesTenants = isolatesTenants
@@ -283,7 +291,7 @@ public distributed actor ConfigActor: MeshActor {
     settings.nodePorts = nodePorts
     for member in view.members { for host in member.hosts.all { settings.nodeAddresses[host] = member.name.string } }
     settings.nodePorts?.outboundCount = workloads.values.max() ?? 0
-    registered = (view.registry.changeMark, view.control.addresses, settings)
+    cachedReferences = (view.registry.changeMark, view.control.addresses, settings)
     return settings.importing(from: sites)
   }
 

@@ -35,9 +35,9 @@ struct AbsentNames {
       sweep(snapshot, at: now, stored(), hasAddress)
       candidates += snapshot.names.unclaimed.keys
     }
-    let over: [String] = candidates.filter { isOver($0, in: snapshot.names, at: now) }
+    let timedOut: [String] = candidates.filter { hasExpired($0, in: snapshot.names, at: now) }
     let abandoned: [String] = abandoned(after: replaced, in: snapshot, by: teams, hasAddress)
-    return Set(over + abandoned).filter(hasAddress).sorted()
+    return Set(timedOut + abandoned).filter(hasAddress).sorted()
   }
 
   /// The hosts of deleted ServiceEntries. They keep their addresses, which clients may have cached, until the range runs out.
@@ -53,7 +53,9 @@ struct AbsentNames {
   /// Starts or stops counting a changed service's absence. `former` is the service as the last snapshot had it.
   private mutating func follow(_ former: Service, in names: MeshNames, at now: Int64) {
     let host: String = former.host
-    guard names.unclaimed[host] != nil else {
+    let isAbsentNow = names.unclaimed[host] != nil
+    guard isAbsentNow else {
+      // If the log may have a time for the absence that has just ended, sweep at once, so that the time is removed.
       let mayBeStored = absentSince.removeValue(forKey: host).map { now - $0 >= Self.sweepInterval } ?? false
       if mayBeStored { lastSweep = nil }
       return
@@ -64,6 +66,8 @@ struct AbsentNames {
     absentSince[host] = former.origin == .registration ? now : now - Self.lifetime
   }
 
+  /// Starts counting for the absent names that are new to this node, forgets those that are back or have no address, and works
+  /// out which times to store. For a name that was found absent, the time in the log wins.
   private mutating func sweep(
     _ snapshot: MeshSnapshot, at now: Int64, _ stored: [String: Int64], _ hasAddress: (String) -> Bool
   ) {
@@ -79,7 +83,7 @@ struct AbsentNames {
     timesToStore = absentSince.filter { now - $0.value >= Self.sweepInterval }
   }
 
-  private func isOver(_ name: String, in names: MeshNames, at now: Int64) -> Bool {
+  private func hasExpired(_ name: String, in names: MeshNames, at now: Int64) -> Bool {
     switch Companion(name) {
     case .ports(let host): names.unclaimed[host] == nil && names.portRecords[host] != name
     case .gatewayMark(let host): names.unclaimed[host] == nil && !names.gatewayHosts.contains(host)

@@ -92,6 +92,7 @@ public struct DecodedObjects: Sendable {
       }
       return .some(gone: gone, put: put)
     }
+    // The history does not tell what has changed, so go through all objects, and reuse those whose version is the same.
     let known = decoded
     let knownReasons = reasons
     decoded = [:]

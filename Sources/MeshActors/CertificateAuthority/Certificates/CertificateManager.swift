@@ -29,7 +29,8 @@ public actor CertificateManager {
   private var trust: TrustBundle
   private var schedule: RenewalSchedule
   private var troubles = ErrorDeduplicator()
-  private let news = Wakeup()
+  /// Wakes `run` while it rests.
+  private let wakeup = Wakeup()
   /// The operator-supplied CA.
   private var secret = AuthoritySecret()
   /// The roots of the operator's former CAs, kept until no certificate needs them.
@@ -79,7 +80,7 @@ public actor CertificateManager {
     // Trust is followed in its own task: a renewal may wait for a dead node, but a forgotten one must be refused at once.
     async let following: Void = followTrustChanges()
     async let watching: Void = watchValidity()
-    async let waking: Void = news.signal(atChangesOf: cluster)
+    async let waking: Void = wakeup.signal(atChangesOf: cluster)
     var pauses: Backoff = Self.retries
     while !Task.isCancelled {
       await followOperator()
@@ -92,7 +93,7 @@ public actor CertificateManager {
       if wasHolderAway, source.isHolderAway { await once(Self.nodeName) { await self.renewNode() } }
       if !pollsFast { pauses.reset() }
       try? await Task.sleep(for: (pollsFast ? pauses.next() : Self.retries.limit) + cluster.gracePeriod / 8)
-      if isAtRest { await news.wait(atMost: RenewalPollInterval.renewalInterval) }
+      if isAtRest { await wakeup.wait(atMost: RenewalPollInterval.renewalInterval) }
     }
     _ = await (following, watching, waking)
   }
@@ -100,6 +101,7 @@ public actor CertificateManager {
   /// The pauses between attempts. Each attempt costs the CA a signature, and nodes that start together all wait for it.
   private static let retries = Backoff(from: .milliseconds(50), upTo: .milliseconds(250))
 
+  /// Whether nothing is missing, failing or being replaced, and no certificate is short-lived, so that checks can be rare.
   private var isAtRest: Bool {
     !isSelfIssued && !awaitsCertificates && troubles.isEmpty && renewedAuthority == nil && !cluster.view.hasRenewedAuthorities
       && RenewalPollInterval.areLongLived([node.leaf] + workloads.values.map(\.leaf))
@@ -108,7 +110,7 @@ public actor CertificateManager {
   private func followTrustChanges() async {
     for await _ in cluster.changes(of: [.trust, .objects, .auxiliary]) {
       await followTrust()
-      if workloads.values.contains(where: isOfFormerDomain) { news.signal() }
+      if workloads.values.contains(where: isOfFormerDomain) { wakeup.signal() }
       await followOperator()
     }
   }
@@ -143,6 +145,7 @@ public actor CertificateManager {
     (isSelfIssued || awaitsCertificates) && troubles.lasting == nil
   }
 
+  /// The wanted accounts that have no valid certificate, or that this worker node may not host.
   private var uncertified: Set<AccountKey> {
     let now = clock.seconds
     return Set(wanted.keys.filter { workloads[$0]?.leaf?.isValid(at: now) != true || denial(of: $0) != nil })
@@ -208,6 +211,7 @@ public actor CertificateManager {
     await changed(holdings)
   }
 
+  /// Replaces this node's CA certificate and its own certificate if they are not valid now, without asking another node.
   private func keepOwnCertificatesValid() async throws {
     let now = clock.seconds
     let hasNewAuthority = try authority.renewIfInvalid(at: now)
@@ -234,6 +238,7 @@ public actor CertificateManager {
   private func followTrust() async {
     // Keep the trust bundle saved by an earlier run until the Raft log has caught up with it.
     let version: UInt64 = cluster.view.control.trust.version.number
+    // The trust domain may have got a further name at the same version. The bundle has its aliases and one name of its own.
     let hasNewName: Bool = cluster.workloadDomains.all.count > trust.aliases.count + 1
     if version > trust.version || (version == trust.version && hasNewName) { await renewTrust() }
   }
@@ -278,14 +283,15 @@ public actor CertificateManager {
     case .unusable(let reason): return complain(Self.operatorName, reason)
     case .changed(let new):
       troubles.end(Self.operatorName)
-      let before = operatorRoots
+      let previousRoots = operatorRoots
       authority.operatorAuthority = new
-      formerRoots = before.filter { new?.roots.contains($0) != true }
-      if before != operatorRoots { await operatorRootsChanged() }
+      formerRoots = previousRoots.filter { new?.roots.contains($0) != true }
+      if previousRoots != operatorRoots { await operatorRootsChanged() }
       trustedOperator = new?.id ?? 0
     }
     let leaves: [Certificate] = [node.leaf].compactMap(\.self) + holdings.workloads.values.compactMap(\.leaf)
     await cluster.report(authorities: issuers.use(by: leaves, trusting: trustedOperator))
+    // Drop the former roots once all nodes use only the present CA. The id 0 stands for the nodes' own CAs.
     if !formerRoots.isEmpty, cluster.view.isAlone(authority.operatorAuthority?.id ?? 0) {
       formerRoots = []
       await operatorRootsChanged()
@@ -349,6 +355,7 @@ public actor CertificateManager {
 
   // MARK: Certificates
 
+  /// Renews each certificate of the node and its workloads that is missing, due, or only a stand-in.
   private func renewDue() async {
     let now = clock.seconds
     schedule.leavingAuthorities = cluster.view.leavingAuthorities
@@ -356,8 +363,8 @@ public actor CertificateManager {
     if isSelfIssued, !source.standsIn { await once(Self.nodeName) { await self.renewNode() } }
     for key in wanted.keys.sorted() where denial(of: key) == nil {
       let canReplaceSelfSigned = selfSigned.contains(key) && !source.isUnanswered
-      let isReplaced = workloads[key].map(isOfFormerDomain) == true || canReplaceSelfSigned
-      guard isReplaced || isDue("\(key)", workloads[key]?.chain ?? [], at: now) else {
+      let needsReplacement = workloads[key].map(isOfFormerDomain) == true || canReplaceSelfSigned
+      guard needsReplacement || isDue("\(key)", workloads[key]?.chain ?? [], at: now) else {
         // A stored certificate becomes good again when its CA is back in the bundle.
         if !selfSigned.contains(key) { troubles.end("\(key)") }
         continue
@@ -427,7 +434,7 @@ public actor CertificateManager {
   private func settled(_ name: String) {
     schedule.renewed(name, epoch: authorityEpoch, at: clock.seconds)
     troubles.end(name)
-    news.signal()
+    wakeup.signal()
   }
 
   private func complain(_ name: String, _ text: String) {

@@ -16,7 +16,7 @@ public struct TrustedDomains: Sendable {
   public let own: String
   private let trust: TrustBundle
   private let written: SnapshotSettings.WorkloadTLS
-  private let bundles: UInt64
+  private let bundlesVersion: UInt64
   public private(set) var domains: [String: Domain] = [:]
 
   /// - Parameters:
@@ -35,26 +35,27 @@ public struct TrustedDomains: Sendable {
     self.own = own ?? trust.trustDomain
     self.trust = trust
     self.written = written
-    self.bundles = bundles.version
+    bundlesVersion = bundles.version
     if let old, isSame(as: old) {
       domains = old.domains
       return
     }
-    let members = trust.aliases.union([trust.trustDomain])
-    let names = trust.bound.reduce(members) { $0.union($1.trustDomains) }
+    // The mesh's own names share all its CAs. Any name may also have CAs bound to it, and token keys from SPIFFE bundles.
+    let meshNames = trust.aliases.union([trust.trustDomain])
+    let names = trust.bound.reduce(meshNames) { $0.union($1.trustDomains) }
       .union(written.authorities.flatMap(\.trustDomains))
     for name in names {
-      let all = members.contains(name) ? trust.authorities : []
+      let meshAuthorities = meshNames.contains(name) ? trust.authorities : []
       let bound = trust.bound.filter { $0.trustDomains.contains(name) }.map(\.certificate)
-      let foreign = written.authorities.flatMap { authority -> [JSONValue] in
+      let bundleKeys = written.authorities.flatMap { authority -> [JSONValue] in
         guard case .bundle(let url) = authority.source else { return [] }
-        let coversDomain = authority.trustDomains.isEmpty ? members.contains(name) : authority.trustDomains.contains(name)
+        let coversDomain = authority.trustDomains.isEmpty ? meshNames.contains(name) : authority.trustDomains.contains(name)
         return coversDomain ? bundles.tokenKeys[url] ?? [] : []
       }
       let keys = LazyKeySet(
-        signers: name == trust.trustDomain || otherNames.contains(name) ? signers : [], foreign: foreign,
+        signers: name == trust.trustDomain || otherNames.contains(name) ? signers : [], foreign: bundleKeys,
         after: old?.domains[name]?.keys)
-      domains[name] = Domain(authorities: all + bound, keys: keys)
+      domains[name] = Domain(authorities: meshAuthorities + bound, keys: keys)
     }
     // Among foreign trust domains, only other sites have nodes, whose CAs sign that site's tokens.
     for (name, site) in trust.foreign where site.nodes != nil {
@@ -68,7 +69,7 @@ public struct TrustedDomains: Sendable {
 
   /// Whether both values were made from the same inputs.
   func isSame(as other: TrustedDomains) -> Bool {
-    own == other.own && trust == other.trust && written == other.written && bundles == other.bundles
+    own == other.own && trust == other.trust && written == other.written && bundlesVersion == other.bundlesVersion
   }
 
   /// Returns the wanted key sets by issuer. RequestAuthentications name an issuer as `spiffe://` and the trust domain.

@@ -40,18 +40,19 @@ public struct CertificateRecords: Sendable {
     self.issuances = issuances
   }
 
-  private static func isRead(_ key: RecordKey) -> Bool {
+  private static func affectsPlan(_ key: RecordKey) -> Bool {
     ObjectKind(rawValue: key.kind).map(CertificatePlan.kinds.contains) == true || key == RecordKey(AdoptedClasses.key)
   }
 
   private static func hasSamePlan(_ control: ControlState, as old: ControlState) -> Bool {
     guard control.rights.teams == old.rights.teams else { return false }
-    return DecodedObjects.keysChanged(since: old.revision, control)?.contains(where: isRead) == false
+    guard let changedKeys = DecodedObjects.keysChanged(since: old.revision, control) else { return false }
+    return !changedKeys.contains(where: affectsPlan)
   }
 
   private static func plan(of control: ControlState) -> CertificatePlan {
     guard control.objects.hasAny(in: CertManager.group) else { return CertificatePlan() }
-    let objects = control.objects.inKeyOrder { isRead($0) }.compactMap { _, stored in
+    let objects = control.objects.inKeyOrder { affectsPlan($0) }.compactMap { _, stored in
       (try? MeshObject.decode(canonical: stored.bytes)).map { StoredObject($0, created: stored.created.number) }
     }
     return CertificatePlan(objects, teams: control.rights.teamNames)
@@ -98,6 +99,7 @@ public struct CertificateRecords: Sendable {
       let account = issuer.spec.acme
     else { return nil }
     var ways: [String: IssuanceGoal.Way] = [:]
+    // This text gathers all that an order depends on. Its hash identifies the request, so any change makes it another request.
     var settings = "\(version(of: certificate.origin)) \(version(of: issuer.key))"
     for name in certificate.spec.names {
       guard let position = account.solver(for: name, labels: certificate.labels) else { return nil }
@@ -123,13 +125,13 @@ public struct CertificateRecords: Sendable {
   /// The challenges that gateways can answer. CAs call ports 80 and 443; without those, a router may forward to other ports.
   private func gatewayKinds(for certificate: CertificatePlan.Certificate) -> [ChallengeKind] {
     let ports: CertificatePlan.Ports = plan.ports(for: certificate)
-    var usual: [ChallengeKind] = []
-    if ports.plain.contains(80) { usual.append(.http) }
-    if ports.secure.contains(443) { usual.append(.tls) }
-    var others: [ChallengeKind] = []
-    if !ports.plain.isEmpty { others.append(.http) }
-    if !ports.secure.isEmpty { others.append(.tls) }
-    return usual.isEmpty ? others : usual
+    var atStandardPorts: [ChallengeKind] = []
+    if ports.plain.contains(80) { atStandardPorts.append(.http) }
+    if ports.secure.contains(443) { atStandardPorts.append(.tls) }
+    var atAnyPort: [ChallengeKind] = []
+    if !ports.plain.isEmpty { atAnyPort.append(.http) }
+    if !ports.secure.isEmpty { atAnyPort.append(.tls) }
+    return atStandardPorts.isEmpty ? atAnyPort : atStandardPorts
   }
 
   /// Why an order would fail now. Such an order is not started, since the CA counts failures.

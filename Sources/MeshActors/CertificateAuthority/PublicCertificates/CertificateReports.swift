@@ -61,11 +61,14 @@ public struct CertificateReports: Sendable {
   /// The reason why no node can order certificates now, if any.
   private var standstill: String? { view.quorum.isReachable ? nil : "nothing is ordered without a quorum" }
 
+  /// Describes the certificate that is held. If an order is due or under way, the report also has what hinders the order,
+  /// or else its progress, or else the time of the next attempt.
   private func report(of key: ObjectKey) -> CertificateReport? {
     guard let certificate = ledger.plan.certificates[key] else { return nil }
     var report = CertificateReport(certificate)
     guard var goal = ledger.goal(of: key) else { return report }
     let stored = ledger.issuances[key] ?? Issuance()
+    // A record that was made for other settings says nothing about the present ones.
     let issuance = stored.request == goal.request ? stored : Issuance()
     let version = ledger.version(of: certificate.secret)
     if let held = issuance.held, issuance.secretVersion == nil || issuance.secretVersion == version {
@@ -76,11 +79,13 @@ public struct CertificateReports: Sendable {
     }
     report.failures = issuance.failures
     report.problem = issuance.problem
-    guard issuance.order != nil || (report.renewalTime ?? 0) <= now else { return report }
+    let isOrderDue = (report.renewalTime ?? 0) <= now
+    guard issuance.order != nil || isOrderDue else { return report }
     if let reason = standstill ?? ledger.hindrance(to: certificate, in: view) {
       // A pending account registration is not reported as a problem, since it takes only moments.
-      let account = ledger.plan.issuers[certificate.issuer].map(ledger.currentRegistration)
-      if standstill == nil, account??.url == nil, account??.problem == nil {
+      let account = ledger.plan.issuers[certificate.issuer].flatMap(ledger.currentRegistration)
+      let isRegistering = account?.url == nil && account?.problem == nil
+      if standstill == nil, isRegistering {
         report.progress = "registering the account"
       } else {
         report.problem = reason

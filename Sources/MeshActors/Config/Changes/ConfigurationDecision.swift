@@ -11,6 +11,8 @@ struct ConfigurationDecision {
 
   var changesAnything: Bool { !puts.isEmpty || !deletes.isEmpty }
 
+  /// Validates a change, and works out which objects it writes and deletes. A refused change writes and deletes nothing.
+  ///
   /// - Parameters:
   ///   - settings: the facts that validation needs besides the objects, such as the services that only the registry knows.
   ///   - now: seconds since 1970, for certificates and for when an object was written.
@@ -25,7 +27,7 @@ struct ConfigurationDecision {
     if let decision = byAuxiliaryPart(of: change, control) { return decision }
     var problems: [Finding] = []
     let (changeSet, plan): (ChangeSet, Plan)
-    var leastRefused = Finding.Severity.error
+    var refusingSeverity = Finding.Severity.error
     switch change.operation {
     case .apply(let sources, let isStrict):
       changeSet = read(sources)
@@ -39,7 +41,7 @@ struct ConfigurationDecision {
       problems += OperatorCA.findings(for: changeSet.objects, now: now)
       problems += FilterAdmission.findings(for: changeSet.objects)
       problems += host?.findings(of: change, changeSet, over: current) ?? []
-      if isStrict { leastRefused = .warning }
+      if isStrict { refusingSeverity = .warning }
     case .delete(let names, let sources, let ignoresMissing):
       changeSet = read(sources)
       var keys = Self.keys(names, problems: &problems) + changeSet.objects.map(\.key)
@@ -57,7 +59,7 @@ struct ConfigurationDecision {
       ).warningOfDisplacement(in: current, settings, secrets)
     }
     let findings = problems + plan.findings
-    let isAccepted = !findings.contains { $0.severity >= leastRefused }
+    let isAccepted = !findings.contains { $0.severity >= refusingSeverity }
     let written = plan.changes.filter { isAccepted && ($0.action == .created || $0.action == .updated) }
     let deleted = plan.changes.filter { isAccepted && $0.action == .deleted }
     return ConfigurationDecision(
@@ -74,8 +76,8 @@ struct ConfigurationDecision {
   func adding(_ findings: [Finding], to change: ConfigChange) -> ConfigurationDecision {
     var answer = reply
     answer.findings += findings
-    let leastRefused: Finding.Severity = if case .apply(_, isStrict: true) = change.operation { .warning } else { .error }
-    guard findings.contains(where: { $0.severity >= leastRefused }) else {
+    let refusingSeverity: Finding.Severity = if case .apply(_, isStrict: true) = change.operation { .warning } else { .error }
+    guard findings.contains(where: { $0.severity >= refusingSeverity }) else {
       return ConfigurationDecision(puts: puts, deletes: deletes, reply: answer)
     }
     answer.isAccepted = false

@@ -45,10 +45,12 @@ struct GatewayPortReview {
     let mayMoveIngresses = change.changed.contains { [.ingressClass, .service, .configMap, .namespace].contains($0.key.kind) }
     if mayMoveIngresses { return change.related }
     let edited = Set(change.changed.map(\.key))
+    // The values of `hasTLS` for which an unchanged Ingress has been kept.
     var sampledKinds: Set<Bool> = []
     return change.related.filter { stored in
       guard case .ingress(let ingress) = stored.object.spec, !edited.contains(stored.key) else { return true }
-      return sampledKinds.insert(ingress.tls.isEmpty).inserted
+      let hasTLS = !ingress.tls.isEmpty
+      return sampledKinds.insert(hasTLS).inserted
     }
   }
 
@@ -77,19 +79,19 @@ struct GatewayPortReview {
     let all = Set(before.keys).union(after.keys).sorted {
       ($0.gateway, $0.place.port, $0.place.name) < ($1.gateway, $1.place.port, $1.place.name)
     }
-    let targets = movedByService(from: before, to: after)
+    let newPorts = movedByService(from: before, to: after)
     return all.compactMap { port in
       let subject = "port \(port.place.name) of the gateway \(port.gateway)"
-      let left = (before[port] ?? []).subtracting(after[port] ?? [])
-      let moved = left.filter { targets[$0] != nil }
+      let departed = (before[port] ?? []).subtracting(after[port] ?? [])
+      let moved = departed.filter { newPorts[$0] != nil }
       if let names = names(of: moved) {
-        let others = Set(moved.flatMap { targets[$0] ?? [] }).sorted().listed(atMost: Self.namesShownMax)
+        let newPortNames = Set(moved.flatMap { newPorts[$0] ?? [] }).sorted().listed(atMost: Self.namesShownMax)
         return Finding(
           severity: .warning, code: Finding.Code.gatewayPort,
-          reason: "\(subject) closes for \(names): a change of the gateway's Service moves that to \(others)",
+          reason: "\(subject) closes for \(names): a change of the gateway's Service moves that to \(newPortNames)",
           hint: "a gateway opens the Service's targetPort, and no load balancer leads the old port there")
       }
-      if after[port] == nil { return names(of: left).map { Self.note("\(subject) closes for \($0)") } }
+      if after[port] == nil { return names(of: departed).map { Self.note("\(subject) closes for \($0)") } }
       if before[port] == nil { return names(of: after[port] ?? []).map { Self.note("\(subject) opens for \($0)") } }
       return nil
     }
@@ -98,6 +100,7 @@ struct GatewayPortReview {
   /// The new ports of the Gateways that a changed Service moves. A Gateway whose own `spec` is edited is skipped: its move is intended.
   private func movedByService(from before: Ports, to after: Ports) -> [ObjectKey: [String]] {
     guard change.changed.contains(where: { $0.key.kind == .service }) else { return [:] }
+    // `changed` has two versions of an object that is updated, and one of an object that is created or deleted.
     let versions = Dictionary(grouping: change.changed, by: \.key)
     let edited = Set(versions.filter { $0.value.count == 1 || $0.value[0].spec != $0.value[1].spec }.keys)
     var found: [ObjectKey: [String]] = [:]

@@ -32,35 +32,17 @@ struct GatewayReview {
     keepsLogins = change.related.contains { $0.key.kind == .securityPolicy && !gone.contains($0.key) }
   }
 
-  var findings: [Finding] { ofAccess + ofCertificates }
+  var findings: [Finding] { accessFindings + certificateFindings }
 
   /// Editing an access policy is deliberate, so warn only if the protection of an unedited object is lost.
-  private var ofAccess: [Finding] {
+  private var accessFindings: [Finding] {
     // Only warn, so that a deletion which fixes the compiler is not blocked.
     guard let versions else { return [unfinished(.warning, "this node cannot compile the configuration now")] }
     let edited = Set(change.changed.map(\.key.description))
     let areRoutes = change.changed.allSatisfy { [.httpRoute, .grpcRoute].contains($0.key.kind) }
     let comparison = ReachComparer(versions, hosts: hosts, onlyRoutes: areRoutes ? edited : nil).result
-    var findings = comparison.gains.compactMap { gain -> Finding? in
-      let losses = gain.losses.filter { $0.keepsClientsOut && change.mayName($0.namespace) }
-      guard let first = losses.first else { return nil }
-      let setsLogin = gain.login.map(edited.contains) == true
-      let others = losses.filter { $0.additions?.allSatisfy { edited.contains($0.policy) } != true }
-      if others.isEmpty { return Self.finding(of: losses.flatMap { $0.additions ?? [] }, in: gain) }
-      let unasked = others.filter { !edited.contains($0.owner) && !(setsLogin && $0.kind == .login) }
-      let lacking = unasked.isEmpty ? "" : ", without " + unasked.map(\.words).joined(separator: " and ")
-      let audience = change.teams.contains(first.namespace) ? "more clients" : gain.audience
-      if refusesLostLogins, let login = unasked.first(where: { $0.kind == .login }) {
-        return Finding(
-          severity: .error, code: Finding.Code.widenedAccess, reason: "this would open \(gain.pages) to \(audience)\(lacking)",
-          hint: "a hardened cluster permits that only if you delete \(login.owner) too, or first")
-      }
-      let hint: String? =
-        unasked.isEmpty ? nil : "if that is not meant, give the route that takes these requests the same access control"
-      return Finding(
-        severity: unasked.isEmpty ? .info : .warning, code: Finding.Code.widenedAccess,
-        reason: "this opens \(gain.pages) to \(audience)\(lacking)", hint: hint)
-    }.removingRepeats().sorted { $0.severity > $1.severity }
+    var findings = comparison.gains.compactMap { finding(for: $0, edited: edited) }
+      .removingRepeats().sorted { $0.severity > $1.severity }
     if findings.count > Self.gainsShownMax {
       let reason = "this opens further pages"
       findings =
@@ -71,6 +53,37 @@ struct GatewayReview {
     return findings + [
       unfinished(mayLoseLogin ? .error : .warning, "there are too many host names, routes or policies to compare")
     ]
+  }
+
+  /// Reports pages that more clients can reach after the change; nil if they lose no access control that its author may see.
+  ///
+  /// A loss is intended if the change edits the lost control's own object, or puts an edited login in place of a lost one.
+  /// Intended losses give a note. Any other gives a warning, or an error for a login if `refusesLostLogins` is set.
+  ///
+  /// - Parameter edited: the descriptions of the changed objects' keys.
+  private func finding(for gain: GatewayComparison.Gain, edited: Set<String>) -> Finding? {
+    let losses = gain.losses.filter { $0.keepsClientsOut && change.mayName($0.namespace) }
+    guard let first = losses.first else { return nil }
+    let setsLogin = gain.login.map(edited.contains) == true
+    // A loss with `additions` only means that ALLOW policies admit more. Set those aside whose policies are all edited.
+    let otherLosses = losses.filter { loss in
+      guard let additions = loss.additions else { return true }
+      return additions.contains { !edited.contains($0.policy) }
+    }
+    if otherLosses.isEmpty { return Self.finding(of: losses.flatMap { $0.additions ?? [] }, in: gain) }
+    let unintended = otherLosses.filter { !edited.contains($0.owner) && !(setsLogin && $0.kind == .login) }
+    let lacking = unintended.isEmpty ? "" : ", without " + unintended.map(\.words).joined(separator: " and ")
+    let audience = change.teams.contains(first.namespace) ? "more clients" : gain.audience
+    if refusesLostLogins, let login = unintended.first(where: { $0.kind == .login }) {
+      return Finding(
+        severity: .error, code: Finding.Code.widenedAccess, reason: "this would open \(gain.pages) to \(audience)\(lacking)",
+        hint: "a hardened cluster permits that only if you delete \(login.owner) too, or first")
+    }
+    let hint: String? =
+      unintended.isEmpty ? nil : "if that is not meant, give the route that takes these requests the same access control"
+    return Finding(
+      severity: unintended.isEmpty ? .info : .warning, code: Finding.Code.widenedAccess,
+      reason: "this opens \(gain.pages) to \(audience)\(lacking)", hint: hint)
   }
 
   /// Names what the edited ALLOW policies admit beyond the earlier rules.
@@ -89,7 +102,8 @@ struct GatewayReview {
       hint: severity == .error ? "delete fewer objects at once, or the SecurityPolicies of these host names too" : nil)
   }
 
-  private var ofCertificates: [Finding] {
+  /// Reports the host names that a listener's certificate does not cover, for listeners whose TLS settings or hosts change.
+  private var certificateFindings: [Finding] {
     (versions ?? []).flatMap { version -> [Finding] in
       let earlier = Dictionary(version.before.gateways.map { ($0.server, $0) }) { first, _ in first }
       func hosts(_ listener: GatewayListener?) -> [String]? { listener?.table.ports.flatMap(\.virtualHosts).map(\.name) }

@@ -112,13 +112,14 @@ extension ReferenceRules.Settings {
         "\($0).\(placed.entry.namespace).svc.\(domain)"
       }
       let hasUsualPorts = placed.entry.isGateway && placed.entry.ports.isEmpty && GatewayLabels.isDefault(labels)
-      for port in hasUsualPorts
-        ? GatewayDefinition.defaultPorts.map(\.port) : placed.entry.ports.map({ $0.servicePort ?? $0.port })
-      {
+      let servicePorts =
+        hasUsualPorts ? GatewayDefinition.defaultPorts.map(\.port) : placed.entry.ports.map({ $0.servicePort ?? $0.port })
+      for port in servicePorts {
         registeredHosts.formUnion(hosts)
         for host in hosts { registeredPorts[host, default: []].insert(port) }
       }
     }
+    // The address table remembers the ports of a service whose workloads have all stopped, in a `PortRecord`.
     let addresses = view.control.addresses
     for record in addresses.compactMap({ PortRecord(name: $0.key) }) where addresses[record.host] != nil {
       guard registeredHosts.insert(record.host).inserted else { continue }

@@ -38,10 +38,12 @@ public struct ConfinedFeed: Sendable {
     case .everything(let all):
       objects = [:]
       closed = [:]
+      // Naming the mesh's settings as gone resets the root namespace, in case `all` does not have them.
       _ = take(all, gone: [MeshConfiguration.key], rights)
       return .everything(all.map { confined($0) })
     case .some(let gone, var put):
-      if take(put, gone: gone, rights) {
+      let rulesChanged = take(put, gone: gone, rights)
+      if rulesChanged {
         put += Set(objects.keys).subtracting(put.map(\.key)).sorted().compactMap { objects[$0] }
       }
       return .some(gone: gone, put: put.map { confined($0) })
@@ -63,6 +65,7 @@ public struct ConfinedFeed: Sendable {
     return new != rules
   }
 
+  /// Returns the object with its forbidden uses of the host disabled, and notes the first of them in `closed`.
   private mutating func confined(_ stored: StoredObject) -> StoredObject {
     let key = stored.key
     let rules = rules

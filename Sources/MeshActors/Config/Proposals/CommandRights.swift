@@ -26,15 +26,15 @@ struct CommandRights {
   func judge(_ command: ControlCommand) -> Verdict {
     let isControl = peerClass == .control
     func allowed(if condition: Bool) -> Verdict { condition ? .propose(command) : .denied }
-    func held(_ role: Role) -> Verdict {
+    func allowedToHolder(_ role: Role) -> Verdict {
       if peerClass.speaksForTheLog, control.roles[role].holder == caller { return .propose(command) }
       return isControl ? .notHolder(role) : .denied
     }
     switch command {
-    case .configuration: return held(.configuration)
-    case .releaseRole(let role, _): return held(role)
-    case .removeTrustAnchor: return held(.certificateAuthority)
-    case .allocateAddresses: return held(.discovery)
+    case .configuration: return allowedToHolder(.configuration)
+    case .releaseRole(let role, _): return allowedToHolder(role)
+    case .removeTrustAnchor: return allowedToHolder(.certificateAuthority)
+    case .allocateAddresses: return allowedToHolder(.discovery)
     case .addTrustAnchor(let node, let certificate):
       guard node == caller, Self.keyOfAuthority(certificate) != nil else { return .denied }
       // A worker node may only renew the CA that it joined with.
@@ -44,10 +44,10 @@ struct CommandRights {
       return allowed(if: peerClass == .worker ? isRenewal : peerClass.speaksForTheLog && mayAnnounceAuthority)
     // A control node vouches that the joining node proved the token and offered this CA.
     case .joinByToken(let join): return allowed(if: isControl && Self.keyOfAuthority(join.certificate) != nil)
-    case .admitNode(let node) where peerClass == .worker: return move(to: node)
+    case .admitNode(let node) where peerClass == .worker: return judgeMove(to: node)
     // A control node may also vouch for a node of its cluster file, which has proved the join secret to it.
     case .admitNode(let node): return allowed(if: isControl && control.desiredState(of: node.name) != .gone)
-    case .setDesiredState(caller, let posture) where peerClass == .worker: return take(posture)
+    case .setDesiredState(caller, let posture) where peerClass == .worker: return judgeStateChange(posture)
     // Operators issue these commands from any control node.
     case .createToken, .revokeToken, .setDesiredState, .forgetNode, .transferRole, .addGossipKey, .changeSecret, .freeAddresses,
       .changeSettings, .changeRights:
@@ -58,7 +58,8 @@ struct CommandRights {
     }
   }
 
-  private func move(to wanted: AdmittedNode) -> Verdict {
+  /// Judges a worker node's request to change its own address, which no other node may have. Nothing else about it changes.
+  private func judgeMove(to wanted: AdmittedNode) -> Verdict {
     guard wanted.name == caller, let known = control.nodes[caller], let address = IPAddress(wanted.address),
       !control.nodes.values.contains(where: { $0.name != caller && IPAddress($0.address) == address })
     else { return .denied }
@@ -68,8 +69,9 @@ struct CommandRights {
       .admitNode(AdmittedNode(name: caller, address: wanted.address, locality: known.locality, canIssue: known.canIssue)))
   }
 
+  /// Judges a worker node's request to change its own state.
   /// The log does not say who has drained a node, so only a control node ends a drain.
-  private func take(_ posture: DesiredNodeState) -> Verdict {
+  private func judgeStateChange(_ posture: DesiredNodeState) -> Verdict {
     switch (control.desiredState(of: caller), posture) {
     case (_, .gone), (.draining, .active): .denied
     // A drained node stays drained when it leaves, since its next start would otherwise make it active.

@@ -44,9 +44,11 @@ struct CanaryAdmission {
     let key = ReleaseRecord.key(of: service)
     // Skip changes from `rollout` and the release controller, which have already checked the forecast.
     guard change.auxiliary?.puts.contains(where: { $0.key == key }) != true, let selector = put.spec?.selector else { return }
-    let written = auxiliary?.puts.first { $0.key == key }.flatMap { try? Release(decoding: $0.bytes) }
-    let release = auxiliary?.deletes.contains(key) == true ? nil : written ?? ReleaseRecord(of: service, in: control)?.release
-    if case .rollBack = change.operation, var release, written == nil, release.phase == .succeeded,
+    // The release as this change leaves it: `admitCanaries` may have created or deleted its record.
+    let newRelease = auxiliary?.puts.first { $0.key == key }.flatMap { try? Release(decoding: $0.bytes) }
+    let isRecordDeleted = auxiliary?.deletes.contains(key) == true
+    let release = isRecordDeleted ? nil : newRelease ?? ReleaseRecord(of: service, in: control)?.release
+    if case .rollBack = change.operation, var release, newRelease == nil, release.phase == .succeeded,
       selector == release.baseline,
       let forecast = selectors.forecast(of: service), forecast.harm(ofUndoing: release) == nil
     {
@@ -56,6 +58,7 @@ struct CanaryAdmission {
     findings += selectors.findings(of: service, selecting: selector, release)
   }
 
+  /// Gives each Service that gets a Canary a release record, and deletes the record of each Service that loses its Canary.
   private mutating func admitCanaries() {
     let decided = decision
     let canaries = decided.puts.filter { $0.key.isOf(.canary) }
@@ -67,7 +70,9 @@ struct CanaryAdmission {
       targets.append((put.key, ObjectKey(kind: .service, namespace: put.key.namespace, name: canary.service)))
     }
     let touched = Set(canaries.map(\.key) + decided.deletes.filter { $0.isOf(.canary) })
+    // The name of each Service's Canary after the change.
     var owners: [ObjectKey: String] = [:]
+    // The records whose Canary is deleted, or now names another Service.
     var ended: [ReleaseRecord] = []
     for record in touched.isEmpty ? [] : ReleaseRecord.all(in: control) {
       let key = RecordKey(record.canary)
@@ -102,17 +107,18 @@ struct CanaryAdmission {
     edit(record.key) { $0.puts.append(record.put) }
   }
 
+  /// Deletes a record, and warns if requests will then reach a version that was not promoted.
   private mutating func remove(_ record: ReleaseRecord) {
     edit(record.key) { $0.deletes.append(record.key) }
     let selector = selector(of: record.service)
     // Once the Service is deleted, all workloads of that name receive requests.
-    let isImplied = decision.deletes.contains(RecordKey(record.service)) && !record.release.candidate.isEmpty
+    let selectsAllVersions = decision.deletes.contains(RecordKey(record.service)) && !record.release.candidate.isEmpty
     let selectsUnpromoted = !selector.isEmpty && selector != record.release.primary
-    guard isImplied || selectsUnpromoted else { return }
+    guard selectsAllVersions || selectsUnpromoted else { return }
     let (old, new) = record.release.names
     let reason: String
     let hint: String
-    if isImplied {
+    if selectsAllVersions {
       reason = "without it and \(record.service), every running version gets requests, \(old) and \(new) alike"
       hint = "stop the version that should get none"
     } else {

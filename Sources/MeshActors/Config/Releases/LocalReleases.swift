@@ -9,6 +9,7 @@ import Telemetry
 
 /// This node's part in releases: the traffic splits, the call counts, and the canaries that it has stopped on its own.
 public final class LocalReleases: SnapshotInput {
+  /// One release as this node knows it.
   private struct Followed: Sendable {
     var record: ReleaseRecord
     var plan: ReleasePlan?
@@ -16,7 +17,7 @@ public final class LocalReleases: SnapshotInput {
     var split: ReleaseSplit?
     let counts = ReleaseCounts()
     var ledger = ReleaseCounters()
-    var closed: UInt64 = 0
+    var lastClosedStep: UInt64 = 0
     /// Whether each workload is in the baseline or the candidate, by workload key.
     var sides: [String: ReleaseSide] = [:]
     /// The counts by peer for the current step.
@@ -46,8 +47,8 @@ public final class LocalReleases: SnapshotInput {
     }
 
     mutating func close(step: UInt64) {
-      guard step != closed, let plan else { return }
-      closed = step
+      guard step != lastClosedStep, let plan else { return }
+      lastClosedStep = step
       let counted = exchange(&peers, with: ReleasePeers())
       ledger.close(
         ReleaseStep(
@@ -67,12 +68,12 @@ public final class LocalReleases: SnapshotInput {
 
   private func splits(in control: ControlState) -> [ObjectKey: ServiceRelease] {
     followed.withLock { followed in
-      var now: [ObjectKey: Followed] = [:]
+      var updated: [ObjectKey: Followed] = [:]
       for service in control.auxiliary.mesh[ReleaseRecord.kind].keys.compactMap(ReleaseRecord.service) {
-        now[service] = Self.follow(service, in: control, after: followed[service])
+        updated[service] = Self.follow(service, in: control, after: followed[service])
       }
-      followed = now
-      return now.compactMapValues { one in
+      followed = updated
+      return updated.compactMapValues { one in
         let sides = one.record.sides
         let split = one.ledger.hasStopped ? nil : one.split
         return sides.primary.isEmpty
@@ -85,6 +86,7 @@ public final class LocalReleases: SnapshotInput {
     if let old, old.versions == old.record.versions(in: control) { return old }
     guard let record = ReleaseRecord(of: service, in: control) else { return nil }
     let release = record.release
+    // The counts carry over as long as it is the same release, which its start time tells.
     var next = old.flatMap { $0.record.release.began == release.began ? $0 : nil } ?? Followed(record: record)
     if next.record.release.weight != release.weight { next.ledger.resume() }
     next.record = record
@@ -111,6 +113,7 @@ public final class LocalReleases: SnapshotInput {
   package func count(_ calls: [CountedCalls]) {
     followed.withLock { followed in
       for index in followed.indices where followed.values[index].split != nil {
+        // Calls without a receiver are those that were counted on the caller's side.
         for one in calls where one.receiver == nil { followed.values[index].count(one) }
       }
     }

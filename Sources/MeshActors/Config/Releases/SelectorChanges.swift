@@ -77,8 +77,11 @@ struct SelectorChanges {
       let isWayBack = release.phase == .succeeded && selector == release.baseline
       let failure =
         release.phase == .failed && selector == release.candidate ? ", which was rolled back: \(release.message)" : nil
-      let ended = release.phase.isUnderWay ? forecast(of: service)?.harm(ofAborting: release) : nil
-      let harm = ended.map { finding(.warning, "this selector ends the release of \(release.names.candidate), and \($0)") }
+      let abortHarm = release.phase.isUnderWay ? forecast(of: service)?.harm(ofAborting: release) : nil
+      let abortWarning = abortHarm.map {
+        finding(.warning, "this selector ends the release of \(release.names.candidate), and \($0)")
+      }
+      // Only this copy of the release begins, to learn the names of its two versions.
       release.begin(selector, at: 0)
       let hint =
         isWayBack ? "to go back at once, use mesh-node rollout undo \(place) instead" : "see: mesh-node rollout status \(place)"
@@ -88,7 +91,7 @@ struct SelectorChanges {
           "this selector begins a release from \(release.names.baseline) to \(release.names.candidate)\(failure ?? "")",
           hint: hint)
       ]
-        + [harm].compactMap(\.self) + (forecast(of: service)?.bypasses ?? []).map { finding(.info, $0) }
+        + [abortWarning].compactMap(\.self) + (forecast(of: service)?.bypasses ?? []).map { finding(.info, $0) }
     }
   }
 }

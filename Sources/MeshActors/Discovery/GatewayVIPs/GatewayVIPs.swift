@@ -89,6 +89,7 @@ public final class GatewayVIPs: SnapshotInput, SnapshotSubscriber {
       }
   }
 
+  /// Describes who holds an address and who stands by, and the problem of the holder or the reason why there is none.
   private static func holding(_ definition: GatewayVIP, among all: [VIPElection.Peer]) -> VIPOwnership {
     func words(_ peer: VIPElection.Peer) -> String { "\(peer.name): \(peer.vipClaim.problem)" }
     var holding = VIPOwnership(address: definition.address, gateways: definition.gateways)

@@ -22,7 +22,7 @@ package final class CommandProbe: EventHandler {
   private let watch = Watch()
   private var registrations: [Registration] = []
   private var timer: TimerToken?
-  private var said: [UInt8] = []
+  private var outputTail: [UInt8] = []
   private var isReaped = false
   private var continuation: CheckedContinuation<HealthVerdict, Never>?
 
@@ -92,7 +92,7 @@ package final class CommandProbe: EventHandler {
     self.continuation = continuation
     watch.probe = self
     // The closure keeps the probe alive until it has settled.
-    timer = loop.schedule(after: limit) { self.isLate(limit) }
+    timer = loop.schedule(after: limit) { self.timedOut(limit) }
     do throws(SystemError) {
       registrations.append(try loop.register(output.descriptor, self))
       registrations.append(try loop.register(end, watch))
@@ -107,14 +107,14 @@ package final class CommandProbe: EventHandler {
   private func readOutput() {
     var chunk = [UInt8](repeating: 0, count: 4096)
     while case .bytes(let count) = chunk.withUnsafeMutableBytes({ output.read(into: $0) }) {
-      said.append(contentsOf: chunk[..<count])
-      if said.count > WorkloadLimits.commandOutputBytesMax {
-        said.removeFirst(said.count - WorkloadLimits.commandOutputBytesMax)
+      outputTail.append(contentsOf: chunk[..<count])
+      if outputTail.count > WorkloadLimits.commandOutputBytesMax {
+        outputTail.removeFirst(outputTail.count - WorkloadLimits.commandOutputBytesMax)
       }
     }
   }
 
-  private func isLate(_ limit: Duration) {
+  private func timedOut(_ limit: Duration) {
     guard continuation != nil else { return }
     timer = nil
     reap()
@@ -127,7 +127,9 @@ package final class CommandProbe: EventHandler {
     let status = reap()
     if cl_exited(status), cl_exit_status(status) == 0 { return settle(.healthy) }
     let how = cl_exited(status) ? "exit code \(cl_exit_status(status))" : "signal \(cl_term_signal(status))"
-    let line = said.split { $0 == ASCII.newline || $0 == ASCII.carriageReturn }.last.map { String(decoding: $0, as: UTF8.self) }
+    let line = outputTail.split { $0 == ASCII.newline || $0 == ASCII.carriageReturn }.last.map {
+      String(decoding: $0, as: UTF8.self)
+    }
     settle(.unhealthy(line.map { "\(how): \($0)" } ?? how))
   }
 

@@ -59,15 +59,18 @@ public struct ServiceCheck: Sendable, Hashable {
 }
 
 extension ServiceCheck {
-  /// Runs the checks as an application re-registers and returns those that pass. A wrong guess would close connections.
+  /// The checks that pass for an application that registers again; none for a new one. A wrong guess would close connections,
+  /// so each result is taken from the workload's last registry entry, or else from a probe.
   static func passing(of registration: WorkloadRegistration, in cluster: ClusterRuntime, on loop: EventLoop) async -> Set<
     ServiceCheck
   > {
-    guard registration.outboundPort != nil else { return [] }
+    let registersAgain = registration.outboundPort != nil
+    guard registersAgain else { return [] }
     let key = RegistryKey.workload(cluster.local.name, namespace: registration.namespace, name: registration.name)
-    let before = cluster.view.registry.workload(key, live: [])?.entry.labels ?? []
-    var passing = Set(registration.serviceChecks.filter { before.contains($0.label(isPassing: true)) })
-    for check in registration.serviceChecks where !passing.contains(check) && !before.contains(check.label(isPassing: false)) {
+    let publishedLabels = cluster.view.registry.workload(key, live: [])?.entry.labels ?? []
+    var passing = Set(registration.serviceChecks.filter { publishedLabels.contains($0.label(isPassing: true)) })
+    for check in registration.serviceChecks
+    where !passing.contains(check) && !publishedLabels.contains(check.label(isPassing: false)) {
       var probe = HealthProbe()
       if await check.probe(registration, by: &probe, on: loop) == .healthy { passing.insert(check) }
     }

@@ -58,7 +58,7 @@ public actor LocalWorkloads {
   }
 
   public var needs: WorkloadNeeds {
-    var best: [AccountKey: (stays: Int, key: WorkloadKey)] = [:]
+    var best: [AccountKey: (preference: Int, key: WorkloadKey)] = [:]
     // Pick one workload per account as proof for the CA, preferably not a leaving one. No sorting: this runs per registration.
     for (key, entry) in entries {
       let account = AccountKey(
@@ -122,9 +122,12 @@ public actor LocalWorkloads {
   /// Registers a workload, which is `starting` until its first health check passes. The returned token ends the registration.
   public func register(_ registration: WorkloadRegistration, sink: @escaping EventSink) async throws -> UInt64 {
     try cluster.checkGrant(namespace: registration.namespace, account: registration.serviceAccount)
-    if ports.isNew, registration.outboundPort == nil { try? await Task.sleep(until: startedAt + timing.homecoming) }
+    // Only an application that is running already brings an outbound port. If the node has no record of its ports, a new
+    // application waits until those have come back, so that it takes none of theirs.
+    let registersAgain = registration.outboundPort != nil
+    if ports.isNew, !registersAgain { try? await Task.sleep(until: startedAt + timing.homecoming) }
     let passing = await ServiceCheck.passing(of: registration, in: cluster, on: loop)
-    await formerEnds(registration.key)
+    await awaitEndOfFormerRegistration(registration.key)
     guard !isClosed else { throw MeshError(.unavailable, "this node is stopping") }
     // Keep the old registry entry until the new one replaces it, so that the service always has one.
     if registration.capture != nil, entries[registration.key]?.awaitsSuccessor == true { entries[registration.key] = nil }
@@ -145,8 +148,7 @@ public actor LocalWorkloads {
     let token = nextToken
     let port = try choosePort(for: registration)
     // An application that has run all along keeps its traffic until a health check says otherwise.
-    let isStillHealthy =
-      registration.outboundPort != nil && previous.health[registration.key] == .healthy && registration.notReady == nil
+    let isStillHealthy = registersAgain && previous.health[registration.key] == .healthy && registration.notReady == nil
     let health: WorkloadHealth = if registration.isWithdrawn { .leaving } else if isStillHealthy { .healthy } else { .starting }
     crashed.remove(registration.key)
     entries[registration.key] = Entry(
@@ -188,7 +190,7 @@ public actor LocalWorkloads {
   }
 
   /// Waits briefly for the previous registration of this name to end, since a restarted workload may arrive first.
-  private func formerEnds(_ key: WorkloadKey) async {
+  private func awaitEndOfFormerRegistration(_ key: WorkloadKey) async {
     let deadline = ContinuousClock.now + timing.replacementTimeout
     while entries[key]?.awaitsSuccessor == false, !isClosed, ContinuousClock.now < deadline {
       try? await Task.sleep(for: .milliseconds(25))
@@ -206,6 +208,8 @@ public actor LocalWorkloads {
     entry.sink(.withdrawn)
   }
 
+  /// Publishes the workloads as leaving, waits until all nodes route by that, and then until the workloads have been quiet
+  /// for a moment. Requests that are unlikely to end soon are not waited for.
   private func leave(_ keys: [WorkloadKey], within limit: Duration) async {
     let deadline = ContinuousClock.now + limit
     for key in keys {
@@ -368,6 +372,7 @@ public actor LocalWorkloads {
     if entries[key]?.passing != before.passing { try? await publish(key) }
   }
 
+  /// Repeats a workload's health check and publishes each change of its health, until the registration ends or is withdrawn.
   private func watch(_ key: WorkloadKey, token: UInt64) async {
     var tally = HealthTally()
     var probe = HealthProbe()
@@ -388,6 +393,7 @@ public actor LocalWorkloads {
         verdict = .healthy
       }
       guard !Task.isCancelled, entries[key]?.token == token else { return }
+      // `notReady` overrides the check. A workload that passes it all the same remains a last resort for callers.
       let isLastResort = verdict == .healthy && entries[key]?.registration.notReady != nil
       if let reason = entries[key]?.registration.notReady { verdict = .unhealthy(reason) }
       var failed: FailedCheck?
@@ -405,7 +411,9 @@ public actor LocalWorkloads {
       case nil: break
       }
       guard let health = entries[key]?.health, entries[key]?.token == token else { return }
-      if entries[key]?.isLastResort != isLastResort, isLastResort || health == .healthy || verdict != .healthy {
+      // A last resort that is ready again stays one until enough checks have passed to make it healthy.
+      let isRecovering = !isLastResort && verdict == .healthy && health != .healthy
+      if entries[key]?.isLastResort != isLastResort, !isRecovering {
         entries[key]?.isLastResort = isLastResort
         try? await publish(key)
       }

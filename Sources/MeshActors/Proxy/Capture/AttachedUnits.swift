@@ -75,11 +75,11 @@ public final class AttachedUnits: Sendable {
   func stopped(besides running: [(facts: WorkloadFacts, settings: HostCaptureSettings)], detached: (AttachedRecord) -> Bool)
     -> [AttachedRecord]
   {
-    var groups: Set<String> = []
-    return change { records in
+    var runningGroups: Set<String> = []
+    let remaining = change { records in
       for (facts, settings) in running {
         guard let group = settings.selector.controlGroup else { continue }
-        groups.insert("\(group)")
+        runningGroups.insert("\(group)")
         if !settings.capturesInbound {
           records["\(group)"] = nil
           continue
@@ -88,18 +88,19 @@ public final class AttachedUnits: Sendable {
         records["\(group)"] = AttachedRecord(unit, in: group, facts, settings)
       }
       records = records.filter { !detached($0.value) }
-    }.filter { !groups.contains($0.controlGroup) }
+    }
+    return remaining.filter { !runningGroups.contains($0.controlGroup) }
   }
 
   /// The stopped units, and the services that have no process although their registration persists.
   public func withoutProcesses(besides stopped: [StoppedUnit]) -> [StoppedUnit] {
     // `controlGroup` is the unit's slice, which stays. The service's own cgroup below it exists only while the service runs.
-    let idle = records.withLock { $0.values }.filter { record in
+    let withoutProcess = records.withLock { $0.values }.filter { record in
       record.unit.hasSuffix(".service") && !record.unit.hasSuffix("@.service") && !stopped.contains { $0.unit == record.unit }
         && (try? ControlGroup("\(record.controlGroup)/\(record.unit)"))?.id == nil
     }
     return stopped
-      + idle.sorted { $0.unit < $1.unit }.map {
+      + withoutProcess.sorted { $0.unit < $1.unit }.map {
         StoppedUnit(unit: $0.unit, ports: $0.ports, closedPorts: [], isRegistered: true)
       }
   }

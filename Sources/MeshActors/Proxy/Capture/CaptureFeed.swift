@@ -38,6 +38,8 @@ package struct CaptureFeed: SnapshotInput, SnapshotSubscriber {
     await rules.apply(captures, served.snapshot, served.listeners, closing: stopped.compactMap(\.closed))
   }
 
+  /// The attached units that do not run, each with what the packet rules have to close for it; nil if its record is unusable.
+  /// A port is closed if the unit fails closed or a policy restricts access to it, unless something else listens there now.
   private func stoppedUnits(
     besides captures: [WorkloadKey: HostCaptureSettings], _ served: ServedSnapshot, _ compiler: SnapshotCompiler
   ) -> [(unit: StoppedUnit, closed: ClosedPorts?)] {

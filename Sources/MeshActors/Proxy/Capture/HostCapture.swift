@@ -28,6 +28,7 @@ public actor HostCapture {
   /// The outbound ports of the previous process's workloads. Its rules stay until they have all re-registered.
   private var awaitedPorts: Set<UInt16>
   private let takeoverDeadline = ContinuousClock.now + CaptureLimits.takeoverTimeout
+  /// Checks the rules regularly, from the first `apply` that needs any until they are cleared.
   private var repairs: Task<Void, Never>?
   private var isStopped = false
 
@@ -57,7 +58,9 @@ public actor HostCapture {
     _ settings: [WorkloadKey: HostCaptureSettings], _ snapshot: MeshSnapshot, _ listeners: [ListenerStatus],
     closing closed: [ClosedPorts]
   ) async {
-    guard !settings.isEmpty || !closed.isEmpty || !awaitedPorts.isEmpty || repairs != nil else { return }
+    let wantsRules = !settings.isEmpty || !closed.isEmpty
+    let mayHaveRules = !awaitedPorts.isEmpty || repairs != nil
+    guard wantsRules || mayHaveRules else { return }
     keepsLeftovers = await hasLeftovers()
     closedPorts = closed
     wanted = snapshot.localWorkloads.compactMap { local in
@@ -124,6 +127,8 @@ public actor HostCapture {
     }
   }
 
+  /// Loads the wanted rules if they differ from the loaded ones, or removes the rules if none are needed.
+  /// During a takeover, which lasts until the previous process's workloads have registered again, that process's rules stay.
   private func reconcile() {
     guard !isStopped, !DescriptorStore.shared.isFrozen else { return }
     awaitedPorts = ContinuousClock.now < takeoverDeadline ? awaitedPorts.subtracting(wanted.map(\.outboundPort)) : []

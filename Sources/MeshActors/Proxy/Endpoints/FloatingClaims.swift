@@ -15,8 +15,11 @@ package struct FloatingClaims: Sendable {
   package private(set) var allowed = FloatingAddresses(nil)
   /// The claims to each address, the holder's first. The latest wins, since a host without power cannot withdraw its claim.
   package private(set) var byAddress: [String: [Claim]] = [:]
+  /// The version of the object that `allowed` was read from.
   private var version: LogIndex?
+  /// The time in each claim of the registry, whether the claim is allowed or not.
   private var entries: [RegistryKey: UInt64] = [:]
+  /// The registry's change mark when `entries` were last read; nil if all have to be read.
   private var mark: UInt64?
 
   package init() {}
@@ -51,6 +54,7 @@ package struct FloatingClaims: Sendable {
         byAddress[key.name, default: []].append(Claim(node: key.owner, since: since))
       }
     }
+    // A node that is not dead comes first, and among those the one with the latest claim.
     func rank(_ claim: Claim) -> (Int, UInt64, NodeName) {
       (view.member(claim.node)?.state == .dead ? 0 : 1, claim.since, claim.node)
     }

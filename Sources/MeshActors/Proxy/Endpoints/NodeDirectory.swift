@@ -13,6 +13,7 @@ struct NodeDirectory {
   private(set) var addresses: [NodeName: String] = [:]
   private(set) var hosts: [NodeName: [String]] = [:]
 
+  /// The addresses of the peers that this node's proxy cannot reach.
   private(set) var unreached: [String: Reach] = [:]
   private let local: ClusterLocal
   private let peers: PeerTable
@@ -20,6 +21,7 @@ struct NodeDirectory {
   private var dialled: [Seed] = []
   /// The seeds that this process has not seen as members.
   private var strangers: [Seed] = []
+  /// The nodes that others cannot connect to, according to the registry.
   private var unreachable: Set<NodeName> = []
   private var registryMark: UInt64?
 
@@ -31,11 +33,13 @@ struct NodeDirectory {
   mutating func update(_ view: ClusterView) {
     let hasOtherMembers: Bool = view.members != members
     if hasOtherMembers || view.dialled != dialled {
-      let before: (members: [Member], strangers: [Seed]) = (members, strangers)
+      let formerMembers: [Member] = members
+      let formerStrangers: [Seed] = strangers
       members = view.members
       dialled = view.dialled
       strangers = [dialled, local.seeds].joined().filter { view.member($0.name) == nil }
-      if strangers != before.strangers || !locateArrivals(since: before.members) { locateAll() }
+      let isUpdatedInPlace: Bool = strangers == formerStrangers && locateArrivals(since: formerMembers)
+      if !isUpdatedInPlace { locateAll() }
       let others = addresses.filter { $0.key != local.name }.map { name, address in
         let member = view.member(name)
         return (address, PeerTable.Member(name: name, isLive: member?.state.isLive == true, incarnation: member?.incarnation))
@@ -43,13 +47,15 @@ struct NodeDirectory {
       // A live node may have taken the address of a dead one.
       peers.follow(Dictionary(others) { $0.isLive ? $0 : $1 })
     }
-    let before = exchange(&unreached, with: peers.unreached)
-    guard followEntries(view) || hasOtherMembers || unreached != before else { return }
+    let formerUnreached = exchange(&unreached, with: peers.unreached)
+    let hasOtherUnreachable: Bool = followEntries(view)
+    guard hasOtherUnreachable || hasOtherMembers || unreached != formerUnreached else { return }
     live = Set(view.aliveNodes.filter { $0 == local.name || unreached[addresses[$0] ?? ""] == nil }).subtracting(unreachable)
   }
 
   /// Updates the addresses of new and changed members. Returns false if a member is gone, so that all have to be redone.
   private mutating func locateArrivals(since old: [Member]) -> Bool {
+    // Both lists have the same order, so `index` passes the end of the old one only if all its members are still there.
     var index: Int = 0
     for member in members {
       let wasMember: Bool = index < old.count && old[index].name == member.name

@@ -98,6 +98,7 @@ public struct RevisionPropagation: Sendable {
     return .lags
   }
 
+  /// Nil if the deadline passes without an answer. A call that fails earlier counts as having no unopened ports.
   private func unopenedPorts(of node: NodeName, _ deadline: ContinuousClock.Instant) async -> [UnopenedPort]? {
     let answer = try? await RemoteCall.with(timeout: ContinuousClock.now.duration(to: deadline)) {
       try await ProxyActor.on(node, using: system).unopenedPorts()

@@ -60,6 +60,7 @@ public struct MeshTraffic: Sendable {
     }
     for (node, report) in sum.rest.sorted(by: { $0.key < $1.key }) { add(report, of: node, []) }
     refusals += sum.refusals
+    // A node's lead over the relay, plus the relay's lead over this node, in seconds.
     for (node, lead) in sum.clockLeads { clockLeads[node] = (lead + (Int64(sum.time) - Int64(clamping: received))) / 1000 }
   }
 }
@@ -133,26 +134,28 @@ public actor TrafficCollection {
     return await result(by: .now + time) { await results.first { _ in true } } ?? last?.traffic.events ?? []
   }
 
+  /// Adds up the totals of the relays and the reports of the nodes that were asked directly, and then fetches the details
+  /// of the suspect services. The events of all are merged again only if one of their versions has changed.
   private func collect() async -> MeshTraffic {
     let tree: RelayTree = tree(asking: liveNodes)
     groups = groups.filter { tree.groups.contains($0.key) }
-    async let own: [NodeName: MeshError] = refresh(tree.direct, within: Self.timeout)
+    async let directErrors: [NodeName: MeshError] = refresh(tree.direct, within: Self.timeout)
     let answers: [TaskResult<RelayTree.Group, GroupAnswer>] = await askAll(tree.groups) { await self.askForTotals(of: $0) }
     var direct = tree.direct
-    var errors = await own
+    var errors = await directErrors
     var traffic = MeshTraffic(number: (last?.traffic.number ?? 0) + 1, time: clock.milliseconds())
-    var records: [[ClusterEvent]] = []
+    var eventLists: [[ClusterEvent]] = []
     var versions: [UInt64?] = []
     for answer in answers {
       direct += answer.value.direct
       errors.merge(answer.value.errors) { $1 }
       guard let sum = answer.value.sum else { continue }
-      let before: Relayed = groups[answer.key] ?? Relayed()
-      let known = Relayed(
-        versions: sum.versions, tables: sum.tables ?? before.tables, events: sum.events ?? before.events)
-      groups[answer.key] = known
-      traffic.add(sum, known.tables, receivedAt: answer.value.receivedAt)
-      records.append(known.events)
+      // A relay leaves out the tables and events that this node has already.
+      let cached: Relayed = groups[answer.key] ?? Relayed()
+      let relayed = Relayed(versions: sum.versions, tables: sum.tables ?? cached.tables, events: sum.events ?? cached.events)
+      groups[answer.key] = relayed
+      traffic.add(sum, relayed.tables, receivedAt: answer.value.receivedAt)
+      eventLists.append(relayed.events)
       versions.append(sum.versions.events.map(UInt64.init(truncatingIfNeeded:)))
     }
     for node in direct.sorted() {
@@ -162,14 +165,14 @@ public actor TrafficCollection {
       guard let known = nodes[node] else { continue }
       if let report = known.report { traffic.add(report, of: node, known.names) }
       traffic.clockLeads[node] = known.clockLead.map { $0 / 1000 }
-      records.append(known.events)
+      eventLists.append(known.events)
       versions.append(known.eventsVersion)
     }
     traffic.refusals = RecentRefusal.merged(traffic.refusals)
     await addDetails(to: &traffic, from: liveNodes.filter { errors[$0] == nil })
     let hasNewEvents: Bool = versions != eventsVersions
     eventsVersions = versions
-    traffic.events = hasNewEvents ? ClusterEvent.merged(records) : last?.traffic.events ?? []
+    traffic.events = hasNewEvents ? ClusterEvent.merged(eventLists) : last?.traffic.events ?? []
     last = (traffic, EventLoop.monotonicNow())
     return traffic
   }
@@ -183,9 +186,9 @@ public actor TrafficCollection {
       return try await relay.collect(request)
     }
     let receivedAt: UInt64 = clock.milliseconds()
-    let left: [NodeName] = group.nodes.filter { reply?.traffic == nil || reply?.answered.contains($0) != true }
+    let unreported: [NodeName] = group.nodes.filter { reply?.traffic == nil || reply?.answered.contains($0) != true }
     return GroupAnswer(
-      sum: reply?.traffic, receivedAt: receivedAt, direct: left, errors: await refresh(left, within: Self.timeout))
+      sum: reply?.traffic, receivedAt: receivedAt, direct: unreported, errors: await refresh(unreported, within: Self.timeout))
   }
 
   /// Asks the nodes for their recent traffic, and returns the errors of those that did not answer.

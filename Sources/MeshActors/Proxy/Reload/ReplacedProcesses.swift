@@ -74,6 +74,7 @@ public final class ReplacedProcesses: Sendable {
     }
   }
 
+  /// Records a process's report. If more than `limit` replaced processes run, it also ends the oldest ones.
   public func note(_ status: ReplacedStatus, counting counters: [MetricFamily], of process: pid_t, at now: Instant) {
     let replacedAt = Instant(nanoseconds: status.replacedAtNanoseconds)
     state.withLock { state in

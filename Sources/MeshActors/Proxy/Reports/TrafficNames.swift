@@ -15,6 +15,7 @@ struct TrafficNames {
 
   let snapshot: MeshSnapshot?
 
+  /// Nil for a call that was received, but not by a workload. On the receiving side, only a caller of another site is named.
   func flow(_ labels: FlowLabels) -> Flow? {
     let target = labels.destination
     if labels.reporter == .destination {
@@ -47,10 +48,11 @@ struct TrafficNames {
     }
     let sites = Set(
       snapshot.workloads.lazy.filter { $0.service == labels.name && $0.namespace == labels.namespace }.map(\.site))
-    let others = sites.compactMap { $0?.string }
-    if ExportedService.wholeHost(of: labels.host) != nil { return others.first { labels.host.hasPrefix("\($0).") } }
-    if snapshot.services[index].origin == .serviceImport { return others.count == 1 ? others[0] : "clusterset" }
-    return sites.count == 1 ? others.first : nil
+    // In `sites`, nil stands for this site.
+    let otherSites = sites.compactMap { $0?.string }
+    if ExportedService.wholeHost(of: labels.host) != nil { return otherSites.first { labels.host.hasPrefix("\($0).") } }
+    if snapshot.services[index].origin == .serviceImport { return otherSites.count == 1 ? otherSites[0] : "clusterset" }
+    return sites.count == 1 ? otherSites.first : nil
   }
 
   private func otherSite(of labels: WorkloadLabels) -> String? {

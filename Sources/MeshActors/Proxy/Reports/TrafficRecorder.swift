@@ -80,6 +80,7 @@ public actor TrafficRecorder {
 
   /// In a replaced process, returns what the proxy threads have counted since the last call.
   public func takeCalls() async -> [ReplacedCalls] {
+    // From the first call on, `add` also collects the calls in `untold`. Clearing `readAt` forces a fresh read.
     untold = untold ?? []
     readAt = nil
     await read()
@@ -158,6 +159,8 @@ public actor TrafficRecorder {
     }
   }
 
+  /// Adds calls to the details, to the requests that workloads have received, and to the calls between services.
+  /// The last of these counts each call once: on the caller's side, or on the receiver's if no node reports the caller's.
   private func add(_ counted: [CountedCalls]) {
     let now = clock.milliseconds()
     for one in counted {
@@ -260,8 +263,10 @@ public actor TrafficRecorder {
     }
     report.stoppedServices = stopped.latest
     report.time = clock.milliseconds()
-    let known = question.knownEvents ?? 0
-    report.events = record.events(after: known >> 20 == began ? known & 0xF_FFFF : 0)
+    let knownVersion = question.knownEvents ?? 0
+    let isOfThisProcess = knownVersion >> 20 == began
+    let knownEventCount: UInt64 = isOfThisProcess ? knownVersion & 0xF_FFFF : 0
+    report.events = record.events(after: knownEventCount)
     report.eventsVersion = began << 20 &+ record.count
   }
 

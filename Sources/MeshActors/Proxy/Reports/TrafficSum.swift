@@ -10,6 +10,7 @@ struct TrafficSum: Sendable, Codable {
   }
 
   struct Part: Sendable, Codable {
+    /// The index in `tables` of the calls that `recent` refers to.
     var table: Int
     /// `RecentCalls`, packed.
     var recent: [UInt8]
@@ -79,7 +80,7 @@ struct NodeTraffic: Sendable {
     report = new
     heard = now
     clockLead = new.time.map { Int64(min($0, 1 << 60)) - Int64(min(wallMilliseconds, 1 << 60)) }
-    // A restarted node begins a new event sequence.
+    // A restarted node begins a new event sequence. A version has the start time of its process above its lower 20 bits.
     if eventsVersion.map({ $0 >> 20 }) != new.eventsVersion.map({ $0 >> 20 }) { events = [] }
     if eventsVersion != new.eventsVersion { events = (events + (new.events ?? [])).suffix(ClusterRecord.eventsMax) }
     eventsVersion = new.eventsVersion

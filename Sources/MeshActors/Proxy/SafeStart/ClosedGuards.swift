@@ -16,6 +16,9 @@ struct ClosedGuards {
   /// Whether the object's previous content may serve while the present one is left out.
   static func mayFallBack(_ key: ObjectKey) -> Bool { key == MeshConfiguration.key || key.kind.traits.safeStart.fallsBack }
 
+  /// Closes the narrowest scope that covers each omitted object: its routes, else its target, else all that it can affect.
+  /// A served object also closes all that it can affect, if its kind demands that when its target is omitted.
+  ///
   /// - Parameter served: the objects that the safe start does not omit.
   init(for leftOut: [MeshObject], beside served: [StoredObject], teams: Set<String> = []) {
     let settings = MeshConfiguration.of(served.first { $0.key == MeshConfiguration.key }?.object)
@@ -58,9 +61,11 @@ struct ClosedGuards {
     (try? JSONValue(parsing: object.canonical, limits: jsonLimits)).map { $0["spec"] ?? .null }
   }
 
+  /// Resolves a scope that depends on the object's content. A `spec` that could not be read counts as the worst case.
   private static func scope(_ duty: Scope, _ spec: JSONValue?) -> Scope {
     guard case .everythingWith(let member, let words) = duty else { return duty }
-    return spec?.has(member, among: words) ?? true ? .everything : .nothing
+    let mayHaveMember: Bool = spec?.has(member, among: words) ?? true
+    return mayHaveMember ? .everything : .nothing
   }
 
   private static func target(of spec: JSONValue) -> [String: JSONValue] {
@@ -75,6 +80,7 @@ struct ClosedGuards {
     let denial: [String: JSONValue] = ["action": .string("DENY"), "rules": .array([.object([:])])]
     guard add(.authorizationPolicy, target.merging(denial) { $1 }, in: namespace) != nil else { return false }
     if scope == .received { return true }
+    // No policy can refuse the calls that a workload sends. A filter that never runs does, so the script itself is irrelevant.
     let script: [String: JSONValue] = ["phase": .string("AUTHN"), "lua": .object(["inlineCode": .string("return")])]
     guard let key = add(.trafficExtension, target.merging(script) { $1 }, in: namespace) else { return false }
     filters.insert(key.description)

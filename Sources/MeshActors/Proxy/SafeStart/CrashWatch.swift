@@ -10,7 +10,9 @@ import Synchronization
 /// OOM kill. It checks from the control loop, which compilation never blocks.
 public final class CrashWatch: Sendable {
   private struct State {
+    /// The revision that a crash is blamed on; 0 for none, as during a trial.
     var revision: UInt64 = 0
+    /// The last revision before it that is not under suspicion.
     var previous: UInt64 = 0
     /// Ages are sums of check intervals, so that a stopped process or a suspended host does not count as stuck.
     var age = Duration.zero
@@ -20,6 +22,7 @@ public final class CrashWatch: Sendable {
     /// The filter that was running at every check during this compiler round.
     var roundFilter: String?
     var leftOut: [String]?
+    /// The record that the file has for this process, in case it is killed now.
     var own: CrashRecord?
     var hasDeaths: Bool
     var isClosed = false
@@ -66,8 +69,10 @@ public final class CrashWatch: Sendable {
       state.roundFilter = nil
       let revision = isTrial ? 0 : control.revision.number
       guard revision != state.revision else { return }
-      let followsOn = (1..<max(1, revision)).contains(state.revision)
-      state.previous = followsOn ? state.revision : control.revisions.all.last?.previous.number ?? max(1, revision) - 1
+      // If this process has not compiled an earlier revision, the history tells which one came before.
+      let compiledEarlierRevision = state.revision > 0 && state.revision < revision
+      state.previous =
+        compiledEarlierRevision ? state.revision : control.revisions.all.last?.previous.number ?? max(1, revision) - 1
       state.revision = revision
       state.revisionAge = .zero
       cl_crash_set_revision(revision, state.previous)
@@ -160,6 +165,10 @@ public final class CrashWatch: Sendable {
     state.withLock { $0.restingLook = token }
   }
 
+  /// Adds `interval` to the ages, and writes the record that would explain a kill now: a stuck compiler, else a lack of memory,
+  /// else none.
+  ///
+  /// - Parameter kills: the kernel's count of OOM kills; nil unless this process uses suspiciously much memory.
   private func advance(_ state: inout State, by interval: Duration, in filter: String?, _ kills: CrashRecord.KillCount?) {
     state.roundFilter = state.roundAge == .zero || state.roundFilter == filter ? filter : nil
     state.age += interval

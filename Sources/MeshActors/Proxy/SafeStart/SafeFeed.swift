@@ -21,6 +21,9 @@ struct SafeFeed {
     leftOut = safeStart.map { $0.filters.sorted() }
   }
 
+  /// Returns the objects for the compiler. During a safe start, the suspects are left out, or replaced by their earlier
+  /// versions where that is allowed. Guards are added that refuse what the suspects might have refused.
+  /// A change to a suspect ends the safe start.
   mutating func change(to control: ControlState, _ decoded: inout DecodedObjects, secrets: SecretSeal) -> DecodedObjects.Change
   {
     guard let safeStart, !decoded.isCurrent(control, secrets: secrets) else {
@@ -61,6 +64,7 @@ struct SafeFeed {
     return .everything(served + guards.objects)
   }
 
+  /// The places at gateways that have to be closed, because their access control depends on an object that is left out.
   private static func places(needing leftOut: [MeshObject], among all: [StoredObject], teams: Set<String>)
     -> [GatewayLogins.ClosedPlace]
   {

@@ -33,8 +33,9 @@ struct ListenerPlan {
     if hostCaptures.values.contains(where: \.capturesInbound) {
       for address in Self.redirectTargets { add(.capturedInbound, HostRules.inboundPort, on: "\(address)") }
     }
-    var places: Set<GatewayBinding> = withheld
-    for place in snapshot.gateways.map(\.place) where places.insert(place).inserted {
+    // Each place gets one listener, however many gateways share it, and a withheld place gets none.
+    var handledPlaces: Set<GatewayBinding> = withheld
+    for place in snapshot.gateways.map(\.place) where handledPlaces.insert(place).inserted {
       let kind: ProxyListener.Kind =
         place.isUDP ? .udpGateway(port: place.port, bind: place.bind) : .gateway(port: place.port, bind: place.bind)
       for host in place.bind.map({ [$0] }) ?? hosts { add(kind, place.port, on: host) }
@@ -73,6 +74,8 @@ struct ListenerPlan {
     return Set(waiting.map(\.place)).subtracting(open.lazy.filter { $0.error == nil }.compactMap(\.listener.gatewayPlace))
   }
 
+  /// Adds the listeners through which a workload makes calls. They depend on whether it is captured in the host's network,
+  /// captured in its own network, or uses an outbound port as its proxy. Forwarded ports come on top in each case.
   private mutating func addOutbound(
     _ workload: LocalWorkload, _ snapshot: MeshSnapshot, _ host: String, _ forwards: [WorkloadKey: [PortForward]],
     _ captures: [WorkloadKey: NetworkCapture], _ hostCaptures: [WorkloadKey: HostCaptureSettings]
@@ -126,7 +129,7 @@ struct ListenerPlan {
   private static func collide(_ a: ProxyListener, _ b: ProxyListener) -> Bool {
     guard a.isUDP == b.isUDP else { return false }
     guard a.address != b.address else { return true }
-    guard a.address.port != nil, a.kind.isTheNodes || b.kind.isTheNodes else { return false }
+    guard a.address.port != nil, a.kind.isMeshOrOutboundPort || b.kind.isMeshOrOutboundPort else { return false }
     return [a, b].contains { $0.address.ip?.isUnspecified == true }
   }
 }
@@ -144,7 +147,7 @@ extension ProxyListener {
 }
 
 extension ProxyListener.Kind {
-  fileprivate var isTheNodes: Bool {
+  fileprivate var isMeshOrOutboundPort: Bool {
     switch self {
     case .meshInbound, .outbound: true
     case .gateway, .udpGateway, .forward, .sidecar, .captured, .names, .capturedInbound: false

@@ -56,6 +56,7 @@ public actor SnapshotPublisher {
   }
   private var nextWaiter: UInt64 = 0
   private var isPublishing = false
+  /// Whether something has changed since the present round began, so that another has to follow.
   private var isStale = false
   private var isDraining = false
   private var isHolding = false
@@ -152,7 +153,8 @@ public actor SnapshotPublisher {
 
   /// Compiles what is known now and returns when the workers serve it. Calls that come meanwhile share the next round.
   public func refresh() async {
-    guard !isClosed || followed != nil else { return }
+    let isReplacedProcess = followed != nil
+    guard !isClosed || isReplacedProcess else { return }
     isStale = true
     if isPublishing { return await nextRound() }
     isPublishing = true
@@ -161,8 +163,8 @@ public actor SnapshotPublisher {
       let pause = pace.pause(at: EventLoop.monotonicNow())
       if pause > .zero { try? await Task.sleep(for: pause) }
       isStale = false
-      let news = decoded.revision.flatMap { cluster.view.control.revisions.later(than: $0) }
-      pace.began(at: EventLoop.monotonicNow(), revisions: news?.count ?? 0)
+      let newRevisions = decoded.revision.flatMap { cluster.view.control.revisions.later(than: $0) }
+      pace.began(at: EventLoop.monotonicNow(), revisions: newRevisions?.count ?? 0)
       // Callers that arrive during this round wait for the next: this one may have begun before their change.
       let waiting = roundWaiters
       roundWaiters = []
@@ -177,7 +179,9 @@ public actor SnapshotPublisher {
   public func workloadsMayHaveChanged() async {
     let view = cluster.view
     let isSettled = !isPublishing && !isClosed && decoded.isCurrent(view.control, secrets: cluster.secrets)
-    if isSettled, !feed(view) { markServed(view.registry) } else { await refresh() }
+    guard isSettled else { return await refresh() }
+    let needsSnapshot = feed(view)
+    if needsSnapshot { await refresh() } else { markServed(view.registry) }
   }
 
   private func nextRound() async { await withCheckedContinuation { roundWaiters.append($0) } }
@@ -248,6 +252,8 @@ public actor SnapshotPublisher {
   /// How long `unopenedPorts` waits for the certificate of a gateway that has just started.
   private static let certificateWait: Duration = .seconds(4)
 
+  /// Runs one round: compiles a snapshot, hands it to the proxy threads with its listeners, and then tells the subscribers,
+  /// the cluster and those who wait for it.
   private func publish() async {
     let view = cluster.view
     let control = controlToServe(view)
@@ -286,7 +292,9 @@ public actor SnapshotPublisher {
   private func compile(_ round: inout SnapshotRound, _ view: ClusterView) -> ProxyState {
     feedObjects(&round)
     feed(view)
-    for key in followed?.workloads.map(registeredKeys.subtracting) ?? [] { compiler.removeWorkload(key) }
+    // A replaced process drops those of its workloads that the present process no longer has.
+    let endedWorkloads = followed?.workloads.map(registeredKeys.subtracting) ?? []
+    for key in endedWorkloads { compiler.removeWorkload(key) }
     endpoints.endings.follow(registered: followed?.workloads ?? registeredKeys)
     compiler.use(names: runtime.addresses(ofNamesSeenFrom: IPAddress(layout.settings.localAddress)))
     let (compiled, findings) = compiler.compile(

@@ -38,9 +38,9 @@ package struct SecretCatalog: Sendable {
   ) -> (granted: Set<RecordKey>, withheld: Set<RecordKey>) {
     let used = Set(uses.secrets(of: workload, hosts: hosts).map { RecordKey($0) })
       .filter { secrets[$0] != nil && $0 != OperatorCA.secret }
-    let whole = grant?.entries.filter { $0.account == nil }.map(\.namespace.string) ?? []
-    let common = uses.secrets(ofAllIn: workload.namespace).map { RecordKey($0) }
-    let granted = used.filter { whole.contains($0.namespace) || common.contains($0) }
+    let wholeNamespaces = grant?.entries.filter { $0.account == nil }.map(\.namespace.string) ?? []
+    let usedByAllWorkloads = uses.secrets(ofAllIn: workload.namespace).map { RecordKey($0) }
+    let granted = used.filter { wholeNamespaces.contains($0.namespace) || usedByAllWorkloads.contains($0) }
     return (granted, used.subtracting(granted))
   }
 
@@ -48,10 +48,10 @@ package struct SecretCatalog: Sendable {
   ///
   /// - Parameter policy: `namespace/name`.
   func grantsLogin(_ policy: String, to gateway: WorkloadRecord, hosts: [String], under grant: WorkerGrant?) -> Bool {
-    let whole: [String] = grant?.entries.filter { $0.account == nil }.map(\.namespace.string) ?? []
+    let wholeNamespaces: [String] = grant?.entries.filter { $0.account == nil }.map(\.namespace.string) ?? []
     return uses.logins(of: gateway, hosts: hosts).contains { login in
       "\(login.key.namespace)/\(login.key.name)" == policy
-        && ([login.key] + login.secrets).allSatisfy { whole.contains($0.namespace) }
+        && ([login.key] + login.secrets).allSatisfy { wholeNamespaces.contains($0.namespace) }
     }
   }
 

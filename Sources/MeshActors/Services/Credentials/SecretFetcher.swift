@@ -99,6 +99,8 @@ public actor SecretFetcher {
     return wanted
   }
 
+  /// Runs one round: drops the Secrets that this node may not or need not keep, fetches the missing and outdated ones,
+  /// and saves the result.
   private func borrow() async {
     // A newly joined node only now learns that it is a worker. Until then it could neither read nor list its Secrets.
     if cluster.secrets.borrowed == nil { await keep([:]) }
@@ -112,8 +114,10 @@ public actor SecretFetcher {
     let namespaces = view.control.rights.workers[cluster.local.name]?.entries.map(\.namespace.string) ?? []
     // An unused Secret stays while it is current: after a restart, workloads may register again without a control node.
     var held = (seal.borrowed ?? [:]).filter { key, secret in
-      guard !secret.isWhole || (namespaces.contains(key.namespace) && !withheld.contains(key)) else { return false }
-      guard secret.version <= view.control.revision.number else { return true }
+      let isGranted = namespaces.contains(key.namespace) && !withheld.contains(key)
+      if secret.isWhole, !isGranted { return false }
+      // A Secret that is newer than this node's configuration cannot be judged yet.
+      if secret.version > view.control.revision.number { return true }
       guard let record = view.control.objects[key], record.created.number == secret.created else { return false }
       return wanted[key] != nil || record.version.number == secret.version
     }
@@ -124,7 +128,8 @@ public actor SecretFetcher {
       }
     }
     var failure = "the control node that was asked does not have its values"
-    for (user, keys) in Dictionary(grouping: lacking(), by: \.value).mapValues({ $0.map(\.key).sorted() }) {
+    let lackingByUser = Dictionary(grouping: lacking(), by: \.value).mapValues { $0.map(\.key).sorted() }
+    for (user, keys) in lackingByUser {
       do {
         for secret in try await fetch(keys, for: user, at: catalog.revision) { held[secret.key] = secret }
       } catch { failure = "\(error)" }

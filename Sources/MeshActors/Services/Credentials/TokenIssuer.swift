@@ -28,6 +28,7 @@ struct TokenIssuer: Sendable {
     return Self.response(token, of: identity)
   }
 
+  /// Reads the audiences (field 1) of a `JWTSVIDRequest`. If it names a SPIFFE id (field 2), that must be the caller's.
   static func audiences(in request: [UInt8], of identity: SPIFFEID) throws(WorkloadAPI.Refusal) -> [String] {
     var audiences: [String] = []
     for (number, text) in try texts(of: request) {
@@ -109,6 +110,7 @@ enum ClaimsMessage {
   }
 
   /// Encodes a `Value`. Zero and empty values are written too, since only the tag tells their kind.
+  /// A tag is `field << 3 | wireType`, and the fields are 1 null, 2 number, 3 string, 4 Boolean, 5 object and 6 list.
   private static func value(_ value: JSONValue) -> [UInt8] {
     var message = ProtobufWriter()
     switch value {

@@ -77,13 +77,15 @@ public struct JWKSCache: Sendable {
       guard let source = DocumentSource(rule.keys) else { continue }
       sources[source] = max(sources[source] ?? .zero, rule.fetchTime ?? FetchLimits.keySetTime)
     }
+    // A key server of the mesh is not asked while it has no callers here. Otherwise a failed fetch is repeated at once
+    // when the servers or the revision change.
     var conditions: [DocumentSource: FetchCondition] = [:]
-    for (keys, own) in servers {
+    for (keys, keyServers) in servers {
       guard let source = DocumentSource(keys) else { continue }
       var hasher = Hasher()
-      hasher.combine(own)
+      hasher.combine(keyServers)
       hasher.combine(revision)
-      conditions[source] = own.first?.callers.isEmpty == true ? .unused : .version(hasher.finalize())
+      conditions[source] = keyServers.first?.callers.isEmpty == true ? .unused : .version(hasher.finalize())
     }
     await documents.want(sources, conditions: conditions)
   }

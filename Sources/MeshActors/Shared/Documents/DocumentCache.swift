@@ -105,6 +105,7 @@ struct DocumentCache<Content: Equatable & Sendable>: Sendable {
     return actions + next
   }
 
+  /// Where a document's condition has changed, a failed fetch becomes due at once. An unused document's fetch is abandoned.
   private mutating func use(_ new: [DocumentSource: FetchCondition], at moment: Moment) {
     for (source, entry) in entries where new[source] != conditions[source] {
       entries[source]?.pace = RefreshSchedule()

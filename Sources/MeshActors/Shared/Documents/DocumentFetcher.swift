@@ -16,7 +16,8 @@ actor DocumentFetcher<Content: Equatable & Sendable> {
   private let tell: @Sendable (Notice) -> Void
   private let changed: @Sendable (_ contents: Contents, _ version: UInt64) async -> Void
   private var version: UInt64 = 0
-  private var questions: [UInt64: Task<Void, Never>] = [:]
+  /// The running fetches, by the numbers of their attempts.
+  private var fetchTasks: [UInt64: Task<Void, Never>] = [:]
   private var alarm: Task<Void, Never>?
   private var hasBegun = false
   private var isClosed = false
@@ -60,9 +61,9 @@ actor DocumentFetcher<Content: Equatable & Sendable> {
   /// - Parameter isOfTeam: whether a document belongs to a team. Such a document is waited for only briefly.
   func settle(isOfTeam: @Sendable (DocumentSource) -> Bool) async -> Bool {
     while !isClosed, !Task.isCancelled,
-      let question = cache.firstAttempts.filter({ !isOfTeam($0.key) }).values.compactMap({ questions[$0] }).first
+      let fetchTask = cache.firstAttempts.filter({ !isOfTeam($0.key) }).values.compactMap({ fetchTasks[$0] }).first
     {
-      await question.value
+      await fetchTask.value
     }
     let end: ContinuousClock.Instant = .now + FetchLimits.teamSettleTime
     while !isClosed, !Task.isCancelled, !cache.firstAttempts.isEmpty, ContinuousClock.now < end {
@@ -77,7 +78,7 @@ actor DocumentFetcher<Content: Equatable & Sendable> {
   func close() {
     isClosed = true
     alarm?.cancel()
-    for question in questions.values { question.cancel() }
+    for fetchTask in fetchTasks.values { fetchTask.cancel() }
   }
 
   private var moment: DocumentCache<Content>.Moment {
@@ -86,15 +87,15 @@ actor DocumentFetcher<Content: Equatable & Sendable> {
 
   private func carryOut(_ actions: [DocumentCache<Content>.Action]) async {
     guard !isClosed else { return }
-    for (number, question) in questions where !cache.awaits(number) {
-      question.cancel()
-      questions[number] = nil
+    for (number, fetchTask) in fetchTasks where !cache.awaits(number) {
+      fetchTask.cancel()
+      fetchTasks[number] = nil
     }
     for action in actions {
       switch action {
-      case .fetch(let attempt): questions[attempt.number] = Task { await self.ask(attempt) }
+      case .fetch(let attempt): fetchTasks[attempt.number] = Task { await self.ask(attempt) }
       case .keep(let document, let source, let isNew): keep(document, of: source, isNew: isNew)
-      case .tell(let news): tell(news)
+      case .tell(let notice): tell(notice)
       case .handOn: break
       }
     }
@@ -110,7 +111,7 @@ actor DocumentFetcher<Content: Equatable & Sendable> {
       answer = .failure(error)
     }
     guard !Task.isCancelled else { return }
-    questions[attempt.number] = nil
+    fetchTasks[attempt.number] = nil
     await carryOut(cache.take(answer, of: attempt, at: moment))
   }
 
