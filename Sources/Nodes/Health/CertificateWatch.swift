@@ -23,7 +23,7 @@ actor CertificateWatch: NodeComponent {
   private let snapshots: SnapshotPublisher
   private let identities: CertificateManager
   private let certificates: @Sendable () async -> [HeldCertificate]
-  private var known: (revision: UInt64?, at: Int64, problems: [Problem])?
+  private var cached: (revision: UInt64?, at: Int64, problems: [Problem])?
 
   init(
     parts: NodeParts, cluster: ClusterRuntime, proxy: ProxyRuntime, snapshots: SnapshotPublisher,
@@ -42,7 +42,7 @@ actor CertificateWatch: NodeComponent {
     async let files: Void = watchFiles()
     var said: Set<String> = []
     await Reconciler().run {
-      let texts = await (ofHeldCertificates() + CertificateReports(cluster.view, at: parts.clock.seconds).problems)
+      let texts = await (heldCertificateProblems() + CertificateReports(cluster.view, at: parts.clock.seconds).problems)
         .map(\.text)
       for text in texts where !said.contains(text) { parts.log.warning(text) }
       said = Set(texts)
@@ -63,7 +63,7 @@ actor CertificateWatch: NodeComponent {
     }
   }
 
-  func problems() async -> [Problem] { await endOfTraffic() + ofHeldCertificates() }
+  func problems() async -> [Problem] { await endOfTraffic() + heldCertificateProblems() }
 
   private func endOfTraffic() async -> [Problem] {
     guard cluster.view.apart == nil, let end = await identities.endOfTraffic, end > parts.clock.seconds
@@ -74,10 +74,10 @@ actor CertificateWatch: NodeComponent {
     return [Problem(.certificateExpiring, text, remedy: "see that it reaches a majority of the voters before then")]
   }
 
-  private func ofHeldCertificates() async -> [Problem] {
+  private func heldCertificateProblems() async -> [Problem] {
     let revision = await snapshots.serving?.snapshot.revision
     let now = parts.clock.seconds
-    if let known, known.revision == revision, (0..<Self.memorySeconds).contains(now - known.at) { return known.problems }
+    if let cached, cached.revision == revision, (0..<Self.memorySeconds).contains(now - cached.at) { return cached.problems }
     var problems = await certificates().compactMap { held in
       held.note(at: now).map { Problem(held.state(at: now).isUsable ? .certificateExpiring : .certificateInvalid, $0) }
     }
@@ -86,7 +86,7 @@ actor CertificateWatch: NodeComponent {
       problems.append(
         Problem(.certificateInvalid, "\(finding.object): \(finding.reason)", severity: .warning, remedy: finding.hint))
     }
-    known = (revision, now, problems)
+    cached = (revision, now, problems)
     return problems
   }
 

@@ -23,7 +23,7 @@ actor SilentGateways: NodeComponent {
   private let ownTraffic: TrafficRecorder
   private var requests: UInt64 = 0
   private var requestsAtLastProbe: UInt64 = 0
-  private var closed: [UInt16] = []
+  private var closedPorts: [UInt16] = []
 
   init(cluster: ClusterRuntime, system: SocketActorSystem, snapshots: SnapshotPublisher, ownTraffic: TrafficRecorder) {
     self.cluster = cluster
@@ -40,18 +40,25 @@ actor SilentGateways: NodeComponent {
   }
 
   func problems() -> [Problem] {
-    closed.map { Problem(.gatewayUnreachable, "the gateway's requests have ceased, and its port \($0) takes no connection") }
+    closedPorts.map {
+      Problem(.gatewayUnreachable, "the gateway's requests have ceased, and its port \($0) takes no connection")
+    }
   }
 
   private func probeIfSilent() async {
     let latest = await ownTraffic.gatewayRequests
     let hasNewRequests = latest != requests
     requests = latest
-    if hasNewRequests { return closed = [] }
-    guard latest - requestsAtLastProbe >= Self.requestsMin || !closed.isEmpty else { return }
+    if hasNewRequests {
+      closedPorts = []
+      return
+    }
+    // Probe once when a busy gateway falls silent, and then for as long as a port stays closed.
+    let wasBusy = latest - requestsAtLastProbe >= Self.requestsMin
+    guard wasBusy || !closedPorts.isEmpty else { return }
     requestsAtLastProbe = latest
     let answers = await askAll(ports) { [cluster, system] in await ReachabilityActor.isOpen($0, cluster, using: system) }
-    closed = answers.filter { $0.value == false }.map(\.key).sorted()
+    closedPorts = answers.filter { $0.value == false }.map(\.key).sorted()
   }
 
   /// The HTTP ports on the node's own address. A probe of an opaque port would reach an application.
@@ -59,9 +66,9 @@ actor SilentGateways: NodeComponent {
     get async {
       guard let serving = await snapshots.serving else { return [] }
       let own = IPAddress(cluster.local.address.host)
-      let ofHTTP = Set(serving.snapshot.gateways.filter { !$0.table.ports.isEmpty }.map(\.port))
+      let httpPorts = Set(serving.snapshot.gateways.filter { !$0.table.ports.isEmpty }.map(\.port))
       let open = serving.listeners.compactMap { status -> UInt16? in
-        guard case .gateway(let port, _) = status.listener.kind, ofHTTP.contains(port), let ip = status.address?.ip else {
+        guard case .gateway(let port, _) = status.listener.kind, httpPorts.contains(port), let ip = status.address?.ip else {
           return nil
         }
         return ip.isUnspecified || ip == own ? status.address?.port : nil

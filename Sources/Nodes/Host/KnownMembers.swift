@@ -45,6 +45,7 @@ struct KnownMembers {
       """, isFinal: true)
   }
 
+  /// Keeps the file up to date. Its first line is `heading`, and each further line is the address of a live member.
   func follow(_ cluster: ClusterRuntime, _ log: NodeLog) async {
     var kept = (try? readFile(path, bytesMax: Self.bytesMax)) ?? []
     for await _ in cluster.changes(of: [.members, .trust]) {

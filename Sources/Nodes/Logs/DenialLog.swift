@@ -62,7 +62,8 @@ struct DenialBudgets {
     case .kubernetesUser: counts[1] += 1
     case .node: counts[2] += 1
     }
-    let key = budgets[asker] != nil || budgets.count < LogLimits.deniedAskersMax ? asker : nil
+    let hasOwnBudget = budgets[asker] != nil || budgets.count < LogLimits.deniedAskersMax
+    let key: DeniedAction.Asker? = hasOwnBudget ? asker : nil
     if budgets[key, default: AuditBudget(burst: LogLimits.denialsBurst)].admits(at: now, perSecond: LogLimits.denialsPerSecond)
     {
       return .write

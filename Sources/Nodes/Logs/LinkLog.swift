@@ -32,6 +32,7 @@ actor LinkLog {
       clockLeads[node] = nil
       log.info("the clock of \(node) agrees with this node's again")
     case .clockDiffers(let node, let seconds):
+      // Say nothing if the skew is about what was logged last. Halving keeps the difference from overflowing.
       if let said = clockLeads[node], (said / 2 - seconds / 2).magnitude < UInt64(LinkLimits.clockToleranceSeconds) { return }
       clockLeads[node] = seconds
       log.warning(

@@ -87,13 +87,18 @@ final class LogDestination: Sendable {
   }
 
   /// Returns how many of the bytes were written.
+  ///
+  /// - Parameter moved: is called after each write that has made progress.
   func write(_ lines: [UInt8], moved: () -> Void) -> Int {
     guard let descriptor else { return 0 }
     // A line that was cut off must not swallow the next one.
     if isCut.load(ordering: .relaxed), Self.write([ASCII.newline], to: descriptor) == nil { return 0 }
-    let isWhole = lines.count <= Int(PIPE_BUF) || status.st_mode & S_IFMT == S_IFREG
+    // A pipe gets the lines in pieces that it takes atomically, so that they do not mix with those of another writer.
+    let needsNoPieces = lines.count <= Int(PIPE_BUF) || status.st_mode & S_IFMT == S_IFREG
     var end = 0
-    while end < lines.count, let count = Self.write(isWhole ? lines[end...] : Self.piece(of: lines[end...]), to: descriptor) {
+    while end < lines.count,
+      let count = Self.write(needsNoPieces ? lines[end...] : Self.piece(of: lines[end...]), to: descriptor)
+    {
       end += count
       moved()
     }

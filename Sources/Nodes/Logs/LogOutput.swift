@@ -26,9 +26,9 @@ final class LogOutput: Sendable {
     var untold: UInt64 = 0
   }
 
-  private struct Known: Sendable { weak var output: LogOutput? }
+  private struct WeakOutput: Sendable { weak var output: LogOutput? }
 
-  private static let known: Mutex<[Known]> = Mutex([])
+  private static let instances: Mutex<[WeakOutput]> = Mutex([])
   private static let callBytesOfAll: Atomic<Int> = Atomic(0)
   private static let droppedOfAll: Atomic<UInt64> = Atomic(0)
   static let standardOutput = LogOutput(.standardOutput)
@@ -37,18 +37,19 @@ final class LogOutput: Sendable {
   private let fileBytesMax: Int?
   private let gapLine: GapLine?
   private let state: Mutex<State> = Mutex(State())
-  private let news = DispatchSemaphore(value: 0)
+  private let wakeup = DispatchSemaphore(value: 0)
 
   /// - Parameter fileBytesMax: once the file has this size, lines about calls are dropped. Events are still written.
   init(_ destination: LogDestination, fileBytesMax: Int? = nil, gapLine: GapLine? = nil) {
     self.destination = destination
     self.fileBytesMax = fileBytesMax
     self.gapLine = gapLine
-    Self.known.withLock { $0 = $0.filter { $0.output != nil } + [Known(output: self)] }
+    Self.instances.withLock { $0 = $0.filter { $0.output != nil } + [WeakOutput(output: self)] }
+    // Queuing nothing starts the writer thread, which opens the file.
     if destination.descriptor == nil { enqueue([]) { _ in true } }
   }
 
-  static var all: [LogOutput] { known.withLock { $0.compactMap(\.output) } }
+  static var all: [LogOutput] { instances.withLock { $0.compactMap(\.output) } }
   static var droppedLines: UInt64 { droppedOfAll.load(ordering: .relaxed) }
 
   // MARK: Lines
@@ -73,6 +74,7 @@ final class LogOutput: Sendable {
     }
   }
 
+  /// Lets `append` queue the lines, counts them as dropped if it returns false, and in both cases starts or wakes the writer.
   private func enqueue(_ lines: [UInt8], by append: (inout State) -> Bool) {
     let (isTaken, writer) = state.withLock { state in
       if state.writer != .working { state.movedAt = EventLoop.monotonicNow() }
@@ -81,7 +83,7 @@ final class LogOutput: Sendable {
     if !isTaken { noteDropped(Self.count(lines[...])) }
     switch writer {
     case .absent: startWriter()
-    case .waiting: news.signal()
+    case .waiting: wakeup.signal()
     case .working: break
     }
   }
@@ -186,13 +188,14 @@ final class LogOutput: Sendable {
       if state.events.isEmpty, state.calls.isEmpty { state.writer = .waiting }
       return state.writer == .working
     }
-    if hasLines || news.wait(timeout: .now() + LogLimits.writerIdleTime.inSeconds) == .success { return true }
-    let isCalled = state.withLock { state in
+    if hasLines || wakeup.wait(timeout: .now() + LogLimits.writerIdleTime.inSeconds) == .success { return true }
+    // Lines may have come just after the timeout. Their sender signals the semaphore, and that signal has to be consumed.
+    let hasLateLines = state.withLock { state in
       if state.writer == .waiting { state.writer = .absent }
       return state.writer == .working
     }
-    if isCalled { news.wait() }
-    return isCalled
+    if hasLateLines { wakeup.wait() }
+    return hasLateLines
   }
 
   private func write(_ lines: [UInt8]) {

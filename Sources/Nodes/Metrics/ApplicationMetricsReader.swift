@@ -33,7 +33,8 @@ final class ApplicationMetricsReader: Sendable {
     await withTaskGroup(of: TaskResult<Int, Result<[UInt8], ReadingFailure>>.self) { group in
       var next = 0
       var room = MetricsLimits.applicationsBytesMax
-      func ask() {
+      // A few pages are fetched at a time, and each result starts the next fetch. All share a deadline and a budget of bytes.
+      func fetchNext() {
         guard next < pages.count else { return }
         let index = next
         next += 1
@@ -41,13 +42,13 @@ final class ApplicationMetricsReader: Sendable {
         let limit = min(MetricsLimits.applicationBytesMax, room)
         group.addTask { TaskResult(index, await Self.fetch(page, bytesMax: limit, until: deadline, on: loop)) }
       }
-      for _ in 0..<MetricsLimits.applicationsAtOnce { ask() }
+      for _ in 0..<MetricsLimits.applicationsAtOnce { fetchNext() }
       for await fetched in group {
         let index = fetched.key
         let answer = fetched.value
         if case .success(let text) = answer { room -= text.count }
         results.append((pages[index], answer.flatMap { Self.parse($0, of: pages[index]) }))
-        ask()
+        fetchNext()
       }
     }
     tell(results.map { ($0.page.workload, $0.result.failure) })
@@ -99,12 +100,12 @@ final class ApplicationMetricsReader: Sendable {
 
   /// Logs the scrape failures that have changed since the last call.
   private func tell(_ found: [(workload: WorkloadKey, failure: String?)]) {
-    let news = failures.withLock { failures in
-      let news = found.filter { failures[$0.workload] != $0.failure }
+    let changes = failures.withLock { failures in
+      let changes = found.filter { failures[$0.workload] != $0.failure }
       failures = Dictionary(uniqueKeysWithValues: found.compactMap { one in one.failure.map { (one.workload, $0) } })
-      return news
+      return changes
     }
-    for (workload, failure) in news {
+    for (workload, failure) in changes {
       if let failure {
         log.warning("metrics of \(workload) cannot be read: \(failure)")
       } else {

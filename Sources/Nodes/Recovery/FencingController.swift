@@ -33,20 +33,21 @@ final class FencingController: NodeComponent {
   func problems() async -> [Problem] { found.withLock { $0 } }
 
   func run() async {
-    var mayHaveLost = true
-    var isDone = false
+    // Whether a copy of an abandoned history may lie on the disk. Once none is found, the polling ends.
+    var mayHaveLostHistory = true
+    var hasRecordedWithdrawal = false
     await Reconciler(access, on: .members).run {
-      if !isDone, let withdrawal = cluster.view.withdrawal {
+      if !hasRecordedWithdrawal, let withdrawal = cluster.view.withdrawal {
         do { try await follow(withdrawal) } catch {
           parts.log.error("this node cannot record that it has left the cluster: \(error)")
           return .retry()
         }
-        isDone = true
+        hasRecordedWithdrawal = true
       }
-      guard mayHaveLost else { return .never }
+      guard mayHaveLostHistory else { return .never }
       let problems = history.problems()
       found.withLock { $0 = problems }
-      mayHaveLost = !problems.isEmpty
+      mayHaveLostHistory = !problems.isEmpty
       return .after(Self.interval)
     }
   }

@@ -86,6 +86,7 @@ public enum NodeRecovery {
     public var shutOut: [String]
   }
 
+  /// Asks the other control nodes for their states and their leader, over links made with this stopped node's credentials.
   private static func ask(
     _ others: Set<NodeName>, by node: ClusterFile.Node, of file: ClusterFile, knowing state: ControlState
   ) throws -> SurvivorSurvey.Result {
@@ -133,6 +134,7 @@ public enum NodeRecovery {
       let others = own.trust.nodes.filter { $0 != node.name && !own.rights.isWorker($0) && own.desiredState(of: $0) != .gone }
       var survey = try ask(others, by: node, of: file, knowing: own)
       if survey.leader != nil {
+        // That leader may have died just now, so ask again when the survivors would have noticed.
         sleep(leaderMemorySeconds)
         survey = try ask(others, by: node, of: file, knowing: own)
       }

@@ -23,12 +23,16 @@ actor ReplacedProcess {
   private let replacedAt: Instant = EventLoop.monotonicNow()
   /// The deadline set by an explicit drain time.
   private var drainEnd: Instant?
+  /// When this process last took an update and could enforce it.
   private var followedAt: Instant = EventLoop.monotonicNow()
+  /// Why this process cannot enforce the present configuration, if it cannot.
   private var trouble: String?
   private var mark: ReplacedUpdate.Mark?
   private var gossipMark: GossipNews.Mark?
   private var state: FollowedState?
+  /// The number of access controls that the present process does not enforce either.
   private var openGuards: Int = 0
+  /// The metrics at the last report. The next one carries only their growth.
   private var counted: [MetricFamily] = []
   private var connections: Int = 0
 
@@ -95,6 +99,7 @@ actor ReplacedProcess {
     return report
   }
 
+  /// Applies what the present process has sent: a drain time, its configuration and workloads, and its gossip.
   private func take(_ update: ReplacedUpdate) async {
     if let seconds = update.drainSeconds {
       drainEnd = min(drainEnd ?? .distantFuture, EventLoop.monotonicNow() + .seconds(seconds))
@@ -112,9 +117,9 @@ actor ReplacedProcess {
       trouble = hasUnenforcedPolicy ? "it cannot enforce a policy of revision \(state.control.revision.number)" : nil
       Allocator.returnFreePages(keeping: 0)
     }
-    if let news = update.gossip, state != nil {
-      await snapshots.follow(news)
-      gossipMark = news.mark
+    if let gossip = update.gossip, state != nil {
+      await snapshots.follow(gossip)
+      gossipMark = gossip.mark
     }
     if trouble == nil { followedAt = EventLoop.monotonicNow() }
   }

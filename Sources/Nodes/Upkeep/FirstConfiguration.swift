@@ -48,6 +48,7 @@ actor FirstConfiguration: NodeComponent {
   func run() async {
     var isReadable = false
     var isValidated = false
+    // Since when some node has held the role. If the cluster is still empty after `holderTime`, other nodes find out why.
     var heldSince: ContinuousClock.Instant?
     await Reconciler(wakeup: wakeup).run {
       let view = cluster.view

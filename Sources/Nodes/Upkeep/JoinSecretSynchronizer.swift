@@ -40,6 +40,7 @@ struct JoinSecretSynchronizer: NodeComponent {
     return view.aliveNodes.filter { $0 != cluster.local.name && !view.control.rights.isWorker($0) }
   }
 
+  /// Gets the join secret from a control node, if this node has none.
   private func acquire() async {
     await Reconciler(backoff: Self.backoff).run {
       guard cluster.joinSecrets.joinSecret == nil else { return .done }
@@ -59,6 +60,7 @@ struct JoinSecretSynchronizer: NodeComponent {
     return false
   }
 
+  /// After each change of trust, catches up with a rotation if there was one, saves the join secret, and announces a new one.
   private func follow() async {
     var known = cluster.joinSecrets.joinSecret
     for await _ in cluster.changes(of: .trust) {
@@ -85,6 +87,7 @@ struct JoinSecretSynchronizer: NodeComponent {
     return .poll(hasLearned ? .zero : Self.backoff.initial)
   }
 
+  /// Asks the control nodes for the present join secret, encrypted with the former one. Returns whether this node has it now.
   private func learnSecret(after former: JoinSecret) async -> Bool {
     let check = cluster.secrets.check
     for node in controlNodes {

@@ -69,24 +69,26 @@ actor LastKnownState: NodeComponent {
     await saveEntries()
   }
 
+  /// Appends the entries that were applied since the last save, or writes a snapshot if they are unavailable or too many.
   private func saveControl() async {
     let before = kept
-    let news = await cluster.applied(after: before)
+    let applied = await cluster.applied(after: before)
     // Stop if a concurrent call has saved the state meanwhile.
     guard kept == before else { return }
-    if let news {
-      guard news.head != kept else { return }
-      let bytes = news.entries.reduce(0) { $0 + $1.cost }
+    if let applied {
+      guard applied.head != kept else { return }
+      let bytes = applied.entries.reduce(0) { $0 + $1.cost }
       if bytes <= entryBytesLeft {
         entryBytesLeft -= bytes
-        kept = news.head
+        kept = applied.head
         // After a failed write, later entries would leave a gap, so the next save writes the whole state.
-        if !(await storage.keep(news.entries)) { entryBytesLeft = 0 }
+        if !(await storage.keep(applied.entries)) { entryBytesLeft = 0 }
         return
       }
     }
     let control = cluster.view.control
-    guard control.applied.index >= kept.index, control.head != kept || entryBytesLeft <= 0 else { return }
+    let needsSnapshot = control.head != kept || entryBytesLeft <= 0
+    guard control.applied.index >= kept.index, needsSnapshot else { return }
     let state = control.snapshot()
     kept = control.head
     entryBytesLeft = max(Self.entryBytesMin, state.count)

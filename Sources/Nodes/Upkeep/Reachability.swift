@@ -49,6 +49,7 @@ struct Reachability: NodeComponent {
     }
   }
 
+  /// Tells some of the nodes that this proxy cannot reach to have their own mesh ports probed.
   private func tellUnreachedNodes() async {
     let nodes = peers.outages(at: EventLoop.monotonicNow())
     guard !nodes.isEmpty else { return }

@@ -15,6 +15,7 @@ struct SettingsProposer: NodeComponent {
 
   func run() async {
     var reader = ByteReader((try? storage.value(StoredFact.fileSettings)) ?? [])
+    // The file's settings as an earlier start has remembered them; nil at the first start.
     let last = try? ClusterSettings(from: &reader)
     if last == nil { rememberFile() }
     await Reconciler().run {

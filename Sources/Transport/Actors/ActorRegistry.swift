@@ -3,6 +3,8 @@ import Primitives
 import Synchronization
 
 /// The actors that live on this node, by name.
+///
+/// An actor that ends takes the lock to free its name. So `withExtendedLifetime` delays releases until the lock is free.
 final class ActorRegistry: Sendable {
   private let state = Mutex(State())
 

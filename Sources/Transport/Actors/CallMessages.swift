@@ -57,8 +57,9 @@ struct CallHead: Hashable, Sendable {
       body[offset] = UInt8(truncatingIfNeeded: remainingMilliseconds >> shift)
       body[4 + offset] = UInt8(truncatingIfNeeded: route >> shift)
     }
-    let count = body[8] & traceFlag == 0 ? fixedBytes : fixedBytes + traceBytes
-    body[count] = UInt8(clamping: arguments)
+    let hasTrace = body[8] & traceFlag != 0
+    let argumentCountOffset = hasTrace ? fixedBytes + traceBytes : fixedBytes
+    body[argumentCountOffset] = UInt8(clamping: arguments)
   }
 }
 
@@ -156,6 +157,7 @@ extension MeshError {
     return writer.bytes
   }
 
+  /// Cuts the message at the limit, and drops its last character unless that is ASCII, since it may be incomplete.
   private static func shortened(_ message: String) -> String {
     var bytes = Array(message.utf8.prefix(CallLimits.errorBytesMax))
     while let last = bytes.last, last & 0xC0 == 0x80 { bytes.removeLast() }

@@ -66,6 +66,7 @@ public struct MeshInvocationDecoder: DistributedTargetInvocationDecoder {
 
   func substitutionNames() throws(MeshError) -> [String] {
     guard hasGenerics else { return [] }
+    // The names are the value that follows the arguments, so skip those.
     let last = (0..<count).reduce(0) { index, _ in Int(tape.nodes[index].end) }
     guard let names = try? tape.decode([String].self, at: last), names.count <= CallLimits.argumentsMax,
       names.allSatisfy({ $0.utf8.count <= CallLimits.targetBytesMax })

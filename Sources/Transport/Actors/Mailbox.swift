@@ -119,7 +119,10 @@ final class Mailbox: Sendable {
     while let (call, runner) = next() {
       switch call.order {
       case .concurrent: call.start(immediately: startsImmediately)
-      case .serial: if await !call.run(in: runner) { return state.withLock { startRunner(&$0) } }
+      case .serial:
+        // Cancelling a serial call cancels this task, so a new runner has to take the remaining calls.
+        let isRunnerUsable = await call.run(in: runner)
+        if !isRunnerUsable { return state.withLock { startRunner(&$0) } }
       }
     }
   }

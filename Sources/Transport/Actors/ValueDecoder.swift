@@ -82,6 +82,7 @@ private final class KeyedReader<Key: CodingKey>: KeyedDecodingContainerProtocol 
 
   var codingPath: [any CodingKey] { [] }
 
+  /// The node with this key. The search begins at `hint` and wraps around, and a match moves `hint` behind it.
   private func find(_ key: String) -> Int? {
     let end = Int(tape.nodes[index].end)
     return search(key, from: hint, to: end) ?? search(key, from: index + 1, to: hint)
@@ -122,6 +123,7 @@ private final class KeyedReader<Key: CodingKey>: KeyedDecodingContainerProtocol 
   func decodeNil(forKey key: Key) throws -> Bool {
     let before = hint
     let isNull = tape.nodes[try require(key)].kind == .null
+    // A value that is not null is decoded next, so the hint must still point at it.
     if !isNull { hint = before }
     return isNull
   }

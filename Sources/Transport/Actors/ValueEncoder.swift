@@ -9,7 +9,7 @@ final class ValueWriter {
   private var open: [Open] = []
   private var serial: UInt64 = 0
   private var dataBytes = 0
-  /// The values of `Data` that an older peer needs in its own form.
+  /// The values of `Data` that an older peer needs in its own form, each as the offsets of its tag and of its bytes.
   private var data: [(tag: Int, content: Range<Int>)] = []
 
   private struct Open {
@@ -173,6 +173,7 @@ final class ValueWriter {
     let before = writer.bytes.count
     try value.encode(to: ValueEncoder(writer: self))
     close(to: depth)
+    // A value that encodes nothing still needs a place in its container.
     if writer.bytes.count == before { null() }
   }
 }

@@ -38,8 +38,9 @@ final class WatchTable: Sendable {
     var nextNumber: UInt64 = 1
     var watchers = 0
 
-    /// The life of the local actor that each watch of a peer is for, and the reverse.
+    /// By link and by the number of a peer's watch, the life of the local actor that it is for.
     var served: [LinkID: [UInt64: UInt64]] = [:]
+    /// The peers' watches of each local life.
     var servedOf: [UInt64: Set<Served>] = [:]
     /// The IDs by which each local life is watched from here.
     var localOf: [UInt64: Set<ActorKey>] = [:]
@@ -285,7 +286,10 @@ final class WatchTable: Sendable {
   private func sendWaiting(for node: NodeName) -> Bool {
     state.withLock { state in
       let unsent = state.unsent.removeValue(forKey: node) ?? []
-      for (index, item) in unsent.enumerated() where carrier.send(item.frame, on: item.peer.link) == .queueFull {
+      for (index, item) in unsent.enumerated() {
+        let result = carrier.send(item.frame, on: item.peer.link)
+        guard result == .queueFull else { continue }
+        // Keep this frame and all later ones for the next attempt.
         state.unsent[node] = Array(unsent[index...])
         break
       }

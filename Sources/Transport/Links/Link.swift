@@ -61,7 +61,9 @@ final class Link: EventHandler, TurnHandler {
   private var isMidMessage = false
 
   private(set) var peer: LinkHandshake.Peer?
+  /// When the peer's certificate expires, in seconds since 1970.
   private(set) var peerExpiry = Int64.max
+  /// Set if the peer's certificate was refused only because it is not valid at this node's time.
   private(set) var untimely: ClockSkewedPeer?
   private(set) var establishedAt = Instant.zero
   private(set) var framesReceived: UInt64 = 0
@@ -114,6 +116,7 @@ final class Link: EventHandler, TurnHandler {
     if phase == .securing { secure() }
   }
 
+  /// Fails the link with `words` after the delay. If this node is overloaded then, the timer restarts, at most `repeats` times.
   private func setTimer(_ delay: Duration, _ words: String, repeats: Int = LinkLimits.handshakeExtensionsMax) {
     owner.loop.cancel(timer)
     let due: Instant = owner.loop.now + delay
@@ -294,6 +297,8 @@ final class Link: EventHandler, TurnHandler {
     owner.loop.atEndOfTurn(self)
   }
 
+  /// Hands each complete frame to the handshake or, once the link is established, to the owner.
+  /// Afterwards it tells the keepalive whether a message is incomplete, so that a peer cannot keep one open for ever.
   private func deliver(_ channel: LinkChannel) {
     var isCompleted = false
     defer {
@@ -353,7 +358,9 @@ final class Link: EventHandler, TurnHandler {
     isBlocked = false
     switch channel.flush(phase == .established ? outbox : nil, at: owner.loop.now) {
     case .done: break
-    case .blocked: return isBlocked = true
+    case .blocked:
+      isBlocked = true
+      return
     case .unfinished: return goOnNextTurn()
     case .failed(let failure): return finish(end ?? failure)
     }

@@ -3,6 +3,7 @@ import Primitives
 
 /// Handles and reports the end of a link.
 extension LinkDriver {
+  /// Reports why a link has ended, forgets it, and dials again where the peer is still needed.
   func ended(_ link: Link, _ end: Link.End) {
     handshaking[ObjectIdentifier(link)] = nil
     report(end, of: link)
@@ -29,6 +30,7 @@ extension LinkDriver {
         return
       }
       dialFailed(node, reason, link.address, refusal: refusal)
+      // If another node has answered at this peer's address, that node may have moved there.
       if case .refusedHere(let own) = end, own.code == .identityMismatch, let found = own.node,
         link.address == shared.address(node)
       {
@@ -71,6 +73,7 @@ extension LinkDriver {
     let isAbandoned: Bool = Self.cause(end) == .reset && loop.now < link.beganAt + gracePeriod()
     events(.down(node, isAbandoned ? .timedOut : Self.cause(end), text: reason))
     guard !isClosing, peers[node]?.isWanted == true, peers[node]?.dial == nil else { return }
+    // The node with the lower name dials sooner, so that the two rarely call each other at the same time.
     let low = local.name < node ? LinkLimits.redial.initial / 2 : LinkLimits.redial.initial * 2
     scheduleDial(node, after: random.duration(in: low...(low * 2)))
   }

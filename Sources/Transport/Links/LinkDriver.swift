@@ -120,6 +120,8 @@ final class LinkDriver: LinkOwner {
 
   // MARK: Links
 
+  /// Refuses an authenticated peer if this node has withdrawn, a live process has the peer's name, too many peers are known,
+  /// or the cluster denies it.
   func admit(_ peer: LinkHandshake.Peer, on link: Link) -> LinkHandshake.Refusal? {
     if let withdrawal {
       return LinkHandshake.Refusal(code: withdrawal.code, node: peer.node, here: withdrawal.text, there: withdrawal.text)
@@ -158,6 +160,7 @@ final class LinkDriver: LinkOwner {
     for link in peers.values.flatMap(\.all) { link.close(.goodbye(denial.text)) }
   }
 
+  /// Takes a link whose handshake has succeeded. If the peer has a link already, `LinkPreference` decides which one stays.
   func established(_ link: Link, _ peer: LinkHandshake.Peer) {
     let node = peer.node
     handshaking[ObjectIdentifier(link)] = nil
@@ -273,6 +276,7 @@ final class LinkDriver: LinkOwner {
       link.finish(.failed("\(node) sent \(frame.kind.words) on an established link"))
     default:
       link.usedAt = loop.now
+      // The frames of a peer that the log has not admitted yet are kept for `release`, or dropped beyond the limits.
       if let count = link.held?.count {
         if count < LinkLimits.heldFramesMax, frame.body.count <= LinkLimits.fragmentBytesMax { link.held?.append(frame) }
         return
@@ -347,7 +351,9 @@ final class LinkDriver: LinkOwner {
     guard new.credentials.identity.chain.first != former else { return }
     // Peers close a link when the certificate used in its handshake expires.
     let left: Duration = .seconds(max(0, (former?.notAfter ?? 0) - wallSeconds()))
-    guard unusedTime != nil, left / 4 > LinkLimits.replacementSpread else { return replaceLinks { _, _ in true } }
+    // Only a large cluster closes unused links. It spreads the replacements out, if the old certificate lasts long enough.
+    let spreadsRenewals: Bool = unusedTime != nil && left / 4 > LinkLimits.replacementSpread
+    guard spreadsRenewals else { return replaceLinks { _, _ in true } }
     for node in peers.keys.sorted() where shared.address(node) != nil && peers[node]?.link != nil {
       scheduleRenewal(node, within: min(LinkLimits.renewalSpread, left / 4))
     }

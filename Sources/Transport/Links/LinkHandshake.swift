@@ -86,7 +86,7 @@ struct LinkHandshake {
   private let local: Local
   private let channel: Channel
   private(set) var peer: Peer?
-  private var isWelcome = false
+  private var hasReceivedWelcome = false
   private var welcomeProof: [UInt8] = []
   private var isOver = false
 
@@ -104,6 +104,7 @@ struct LinkHandshake {
     let secretProof = local.joinSecret.map { proof(of: $0) }
     let tokenProof = local.token?.keys.proof { proof(of: $0) } ?? []
     let isSigned = local.token?.keys.isSigned == true
+    // The field for a token's proof has a fixed size. A signed token leaves zeros there, and its signature goes into `member`.
     let token = local.token.map {
       LinkHello.TokenProof(id: $0.id, proof: isSigned ? [UInt8](repeating: 0, count: LinkHello.proofBytes) : tokenProof)
     }
@@ -129,8 +130,8 @@ struct LinkHandshake {
       } catch {
         return reject(error)
       }
-    case .welcome where !isWelcome:
-      isWelcome = true
+    case .welcome where !hasReceivedWelcome:
+      hasReceivedWelcome = true
       welcomeProof = frame.body
       return completion()
     case .reject:
@@ -158,8 +159,10 @@ struct LinkHandshake {
     return [.send(Frame(kind: .reject, lane: .urgent, body: notice.body)), .refuse(refusal)]
   }
 
+  /// Establishes the link once the peer's Hello is accepted and its Welcome has arrived, in either order.
+  /// A peer that is trusted only by this node's own token must prove that token in its Welcome.
   private mutating func completion() -> [Effect] {
-    guard let peer, isWelcome else { return [] }
+    guard let peer, hasReceivedWelcome else { return [] }
     if peer.trust == .ownToken, let token = local.token {
       let isProved = token.keys.accepts(welcomeProof) {
         proof(of: $0, by: channel.role.other, node: peer.node, authorities: peer.authorities)

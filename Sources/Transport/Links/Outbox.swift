@@ -48,6 +48,7 @@ final class Outbox: Sendable {
     self.wake = wake
   }
 
+  /// Queues a frame. If the link is asleep, the sender writes the frame of a lone call itself, and otherwise wakes the loop.
   func send(_ frame: Frame) -> SendResult {
     let (result, shouldWake, channel) = state.withLock { state -> (SendResult, Bool, LinkChannel?) in
       let isNewCall = [.request, .route, .watch].contains(frame.kind)
@@ -60,7 +61,9 @@ final class Outbox: Sendable {
       defer { state.isAwake = true }
       return (result, !state.isAwake, state.isAlone(frame) ? state.channel : nil)
     }
-    if shouldWake, channel?.flushNow(self) != true { wake(self) }
+    guard shouldWake else { return result }
+    let isWritten = channel?.flushNow(self) == true
+    if !isWritten { wake(self) }
     return result
   }
 
