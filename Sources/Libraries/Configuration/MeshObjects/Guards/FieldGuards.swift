@@ -23,7 +23,9 @@ enum FieldGuards {
   }
 
   private static func asksForClientCertificate(_ option: String, _ value: String) -> Bool {
-    !option.words.isDisjoint(with: ["mtls", "client", "verify"]) && !["false", "off"].contains(value.lowercased())
+    let isAboutClients: Bool = !option.words.isDisjoint(with: ["mtls", "client", "verify"])
+    let isSwitchedOff: Bool = ["false", "off"].contains(value.lowercased())
+    return isAboutClients && !isSwitchedOff
   }
 
   /// Warns about client certificate checks that never take effect. They are not errors, since Istio accepts them too.
@@ -31,18 +33,19 @@ enum FieldGuards {
     switch spec {
     case .gateway(let gateway):
       for (index, server) in gateway.servers.enumerated() {
-        guard let tls = server.tls, ![.mutual, .optionalMutual, .istioMutual].contains(tls.mode),
-          !(tls.subjectAltNames + tls.certificateHashes + tls.publicKeyHashes).isEmpty
-        else { continue }
+        guard let tls = server.tls else { continue }
+        let asksForCertificate: Bool = [.mutual, .optionalMutual, .istioMutual].contains(tls.mode)
+        let listsAllowedClients: Bool = !(tls.subjectAltNames + tls.certificateHashes + tls.publicKeyHashes).isEmpty
+        guard listsAllowedClients, !asksForCertificate else { continue }
         report.dropped(
           (.spec / "servers")[index] / "tls", "mode \(tls.mode.rawValue) asks clients for no certificate, so none is checked",
           hint: "write mode: MUTUAL")
       }
     case .kubernetesGateway(let gateway):
-      for (index, listener) in gateway.listeners.enumerated()
-      where listener.protocol == "TLS" && listener.tls?.isPassthrough == false
-        && (gateway.frontend.ports[listener.port] ?? gateway.frontend.byDefault) != nil
-      {
+      for (index, listener) in gateway.listeners.enumerated() {
+        let terminatesTLS: Bool = listener.protocol == "TLS" && listener.tls?.isPassthrough == false
+        let hasClientValidation: Bool = (gateway.frontend.ports[listener.port] ?? gateway.frontend.byDefault) != nil
+        guard terminatesTLS, hasClientValidation else { continue }
         report.dropped(
           (.spec / "listeners")[index] / "protocol", "tls.frontend holds for HTTPS listeners only",
           hint: "write a Gateway of Istio with mode: MUTUAL")
@@ -55,6 +58,7 @@ enum FieldGuards {
   static func noteAnnotations(in document: DocumentTree, _ spec: MeshObject.Spec, into report: inout Report) {
     let annotations = document["metadata"]["annotations"]
     switch spec {
+    // Only the Service of an Istio gateway, and an Ingress of Istio's class, stand for a gateway's address.
     case .service(let service) where service.selector["istio"] != nil: break
     case .ingress(let ingress) where ingress.className == Ingress.istioClass:
       ControllerAnnotations.note(annotations, into: &report)

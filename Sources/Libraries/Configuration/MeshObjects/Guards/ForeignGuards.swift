@@ -20,7 +20,8 @@ public enum ForeignGuards {
 
   /// Whether objects of this kind may restrict access, so that their content must be inspected.
   public static func mayGuard(group: String, kind: String) -> Bool {
-    ObjectKind(rawValue: kind)?.group != group && (policies[group] != nil || kind.hasSuffix("Policy"))
+    let isReadByMesh: Bool = ObjectKind(rawValue: kind)?.group == group
+    return !isReadByMesh && (policies[group] != nil || kind.hasSuffix("Policy"))
   }
 
   /// Returns the custom resource as an unenforced access control, unless it is annotated as enforced elsewhere.
@@ -30,6 +31,8 @@ public enum ForeignGuards {
     return UnenforcedGuard.isWaived(in: document) ? nil : unenforced(group: group, kind: kind, document["spec"])
   }
 
+  /// A resource restricts access if its kind is listed in `policies`, or if it targets a gateway, route or Service and either
+  /// its kind's name or one of its fields suggests so.
   static func unenforced(group: String, kind: String, _ spec: DocumentTree) -> UnenforcedGuard? {
     guard mayGuard(group: group, kind: kind), !isCORSAlone(spec) else { return nil }
     let subject = "a \(kind.prefix(80)) of \(group.prefix(80))"

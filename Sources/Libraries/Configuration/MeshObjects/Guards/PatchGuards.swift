@@ -15,24 +15,26 @@ enum PatchGuards {
     "access", "secur", "guard", "token", "apikey", "api_key", "api-key",
   ]
 
+  /// Returns a guard for each patch that restricts access in a way that the translation of the patch does not cover.
   static func guards(in spec: DocumentTree, of filter: EnvoyFilter) -> [UnenforcedGuard] {
-    let subjects = filter.patches.contains { $0.proxy?.mismatch != nil } ? translatedGuards(in: spec, of: filter) : []
+    let subjects = filter.patches.contains(where: \.isForOtherProxies) ? translatedGuards(in: spec, of: filter) : []
     return zip(spec["configPatches"].items, filter.patches).enumerated().compactMap { index, item in
-      let written = item.0["patch"]
-      let patch = item.1
+      let (document, patch) = item
+      let written = document["patch"]
       let path = (FieldPath.spec / "configPatches")[index] / "patch"
       guard patch.operation != .remove else {
-        let closes = [.listener, .filterChain, .virtualHost].contains(patch.applyTo)
-        return closes ? UnenforcedGuard("removing a \(patch.applyTo.rawValue)", at: path / "operation", use: .rules) : nil
+        let closesTraffic = [.listener, .filterChain, .virtualHost].contains(patch.applyTo)
+        return closesTraffic
+          ? UnenforcedGuard("removing a \(patch.applyTo.rawValue)", at: path / "operation", use: .rules) : nil
       }
-      if patch.proxy?.mismatch != nil, let subject = subjects[index] {
+      // An access control for another version of Istio is missing here, unless a variant of the patch fits this proxy.
+      if patch.isForOtherProxies, let subject = subjects[index] {
         let variants = zip(filter.patches, subjects).filter { $0.isVariant(of: patch) && $1 == subject }
-        if variants.allSatisfy({ $0.0.proxy?.mismatch != nil }) {
+        if variants.allSatisfy({ $0.0.isForOtherProxies }) {
           return UnenforcedGuard("\(subject) for other proxies", at: path.enclosing / "match" / "proxy", use: .anyProxy)
         }
       }
-      if patch.addsFilter, !patch.effects.isEmpty, patch.applyTo == .extensionConfig || patch.hasPlace { return nil }
-      if patch.refusesEverywhere { return nil }
+      if patch.addsTranslatedFilter || patch.refusesEverywhere { return nil }
       let translated = patch.effects.all.compactMap { ($0 as? FilterOverride)?.filter }
       return restriction(in: written["value"].without(overridesOf: translated), isClassed: patch.isClassed).map {
         UnenforcedGuard($0.subject, at: path / "value", use: $0.replacement)
@@ -42,14 +44,15 @@ enum PatchGuards {
 
   /// Returns, for each patch, a description of the access control that this proxy enforces for it, or nil.
   private static func translatedGuards(in spec: DocumentTree, of filter: EnvoyFilter) -> [String?] {
-    let own = zip(spec["configPatches"].items, filter.patches).map { written, patch -> String? in
+    let directSubjects = zip(spec["configPatches"].items, filter.patches).map { written, patch -> String? in
       if patch.effects[InsertedAuthorizer.self] != nil { return "the filter ext_authz" }
       if patch.refusesEverywhere { return setting(in: written["patch"]["value"])?.subject }
       return patch.effects.code.isEmpty ? nil : restriction(in: written["patch"]["value"], isClassed: patch.isClassed)?.subject
     }
-    return zip(filter.patches, own).map { patch, subject -> String? in
+    // A filter with `config_discovery` takes its settings from the last EXTENSION_CONFIG of the same name.
+    return zip(filter.patches, directSubjects).map { patch, subject -> String? in
       guard patch.effects[DiscoveredFilter.self] != nil else { return subject }
-      return filter.patches.lastIndex { $0.applyTo == .extensionConfig && $0.name == patch.name }.flatMap { own[$0] }
+      return filter.patches.lastIndex { $0.applyTo == .extensionConfig && $0.name == patch.name }.flatMap { directSubjects[$0] }
     }
   }
 
@@ -59,28 +62,34 @@ enum PatchGuards {
   static func restriction(
     in value: DocumentTree, isClassed: Bool = false
   ) -> (subject: String, replacement: UnenforcedGuard.Replacement)? {
-    let named = filterNames(in: value)
+    let filterWords = filterNames(in: value)
     let enforcesRules = value.hasEntry { key, _ in key == "rules" || key == "matcher" }
     // An RBAC filter with only shadow rules denies nothing.
-    if let filter = filters.first(where: { named.contains($0.name) && ($0.name != "rbac" || enforcesRules) }) {
+    if let filter = filters.first(where: { filterWords.contains($0.name) && ($0.name != "rbac" || enforcesRules) }) {
       return ("the filter \(filter.name)", filter.replacement)
     }
     if let setting = setting(in: value) { return setting }
-    if named.contains("lua"), answersRequests(value) { return ("a script that answers requests", .script) }
-    if named.contains("ext_proc"), value.hasEntry(where: { key, _ in key == "grpcservice" || key == "httpservice" }),
-      !value.hasEntry(where: { ["failuremodeallow", "observabilitymode"].contains($0) && $1.isTrue })
-    {
+    if filterWords.contains("lua"), answersRequests(value) { return ("a script that answers requests", .script) }
+    if filterWords.contains("ext_proc"), processorMustAgree(value) {
       return ("an external processor that has to agree", .processor)
     }
-    let isCode = !named.isDisjoint(with: ["wasm", "golang", "dynamic_modules"]) || (named.contains("lua") && hasFile(value))
+    let isCode =
+      !filterWords.isDisjoint(with: ["wasm", "golang", "dynamic_modules"]) || (filterWords.contains("lua") && hasFile(value))
     if isClassed || (isCode && mentionsGuarding(value)) {
       let replacement: UnenforcedGuard.Replacement =
-        if named.contains("lua") { .script } else if isCode { .plugin } else { .policies }
+        if filterWords.contains("lua") { .script } else if isCode { .plugin } else { .policies }
       return ("a filter for authentication or authorization", replacement)
     }
     return nil
   }
 
+  /// Whether an `ext_proc` filter calls a service, and neither fails open nor only observes.
+  private static func processorMustAgree(_ value: DocumentTree) -> Bool {
+    guard value.hasEntry(where: { key, _ in key == "grpcservice" || key == "httpservice" }) else { return false }
+    return !value.hasEntry { key, entry in ["failuremodeallow", "observabilitymode"].contains(key) && entry.isTrue }
+  }
+
+  /// Returns the first restriction that comes from a setting of a listener or route, rather than from a filter.
   private static func setting(in value: DocumentTree) -> (subject: String, replacement: UnenforcedGuard.Replacement)? {
     if value.hasEntry(where: { $0 == "requireclientcertificate" && $1.isTrue }) {
       return ("require_client_certificate", .clientCertificates)
@@ -146,6 +155,7 @@ enum PatchGuards {
 }
 
 extension EnvoyFilter.Patch {
+  fileprivate var isForOtherProxies: Bool { proxy?.mismatch != nil }
   fileprivate var isClassed: Bool { filterClass == .authentication || filterClass == .authorization }
   /// Whether this patch has the same name and `applyTo` as `other`, and applies everywhere that `other` does.
   fileprivate func isVariant(of other: Self) -> Bool {
@@ -157,7 +167,9 @@ extension EnvoyFilter.Patch {
     guard let route = effects[InsertedRoute.self], case .respond(400..., _) = route.action else { return false }
     return match.context == .gateway || (route.isForWorkloads && match.context != .waypoint)
   }
-  fileprivate var hasPlace: Bool { placement != nil && match.listener.isHTTP != false && match.context != .waypoint }
+  /// Whether the patch adds a filter that this proxy implements, as a definition or at a place in an HTTP filter chain.
+  fileprivate var addsTranslatedFilter: Bool { addsFilter && !effects.isEmpty && (applyTo == .extensionConfig || hasPlace) }
+  private var hasPlace: Bool { placement != nil && match.listener.isHTTP != false && match.context != .waypoint }
 }
 
 extension DocumentTree {

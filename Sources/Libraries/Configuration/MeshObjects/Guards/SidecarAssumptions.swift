@@ -22,14 +22,16 @@ struct SidecarAssumptions {
     return policy.map { [enforced("\($0)", in: [object.key], at: .root / "metadata" / "labels")] } ?? []
   }
 
+  /// Warns if a policy reaches namespaces that have switched sidecar injection off.
   private func uninjected(reachedBy policy: ObjectKey, _ target: PolicyTarget) -> [Problem] {
-    // Skip root namespace policies with a selector, since they are meant for gateways.
-    guard target.selects(policy.namespace == rootNamespace ? [:] : target.matchLabels ?? [:]) else { return [] }
-    let reached = index.definitions(of: .withoutSidecars).filter {
-      policy.namespace == rootNamespace || $0.name == policy.namespace
+    // Skip root namespace policies with a selector, since they are meant for gateways, and any policy with `targetRefs`.
+    let isMeshWide: Bool = policy.namespace == rootNamespace
+    let coversWorkloads: Bool = target.selects(isMeshWide ? [:] : target.matchLabels ?? [:])
+    guard coversWorkloads else { return [] }
+    let reached = index.definitions(of: .withoutSidecars).filter { namespace in
+      // Skip the root namespace: it holds little besides gateways, which have a proxy without sidecar injection.
+      (isMeshWide || namespace.name == policy.namespace) && namespace.name != rootNamespace
     }
-    // Skip the root namespace: it holds little besides gateways, which have a proxy without sidecar injection.
-    .filter { $0.name != rootNamespace }
     return reached.isEmpty ? [] : [enforced("it", in: reached, at: .spec)]
   }
 
@@ -74,6 +76,7 @@ extension AuthorizationPolicy {
     for (position, rule) in rules.enumerated() {
       let lists: [Values] = rule.from.flatMap { [$0.principals, $0.serviceAccounts] }
       for name in lists.flatMap(\.any) + lists.flatMap(\.none) {
+        // A principal is `DOMAIN/ns/NAMESPACE/sa/ACCOUNT`, and a service account is `NAMESPACE/ACCOUNT`.
         let parts: [Substring] = name.split(separator: "/")
         if parts.count == 5 { found.append((position, String(parts[2]), String(parts[4]))) }
         if parts.count == 2 { found.append((position, String(parts[0]), String(parts[1]))) }

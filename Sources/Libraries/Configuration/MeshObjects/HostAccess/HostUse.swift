@@ -85,7 +85,8 @@ extension HostConfinement {
         // Names under `localhost` resolve to loopback (RFC 6761 6.3).
         return use.target.lowercased().split(separator: ".").last != "localhost"
       }
-      return InwardAddress.kind(of: address) == nil && !nodeAddresses.contains(InwardAddress.embedded(in: address))
+      let leadsIntoHost: Bool = InwardAddress.kind(of: address) != nil
+      return !leadsIntoHost && !nodeAddresses.contains(InwardAddress.embedded(in: address))
     }
   }
 
@@ -113,7 +114,7 @@ extension HostConfinement {
             ?? "\(instead)have \(use.grant(in: namespace)) added to the cluster file of every node (\(node) lacks it)")
       }
     }
-    return Array(
-      (found.filter { $0.severity == .error } + found.filter { $0.severity != .error }).prefix(ConfigLimits.findingsMax))
+    let errorsFirst: [Finding] = found.filter { $0.severity == .error } + found.filter { $0.severity != .error }
+    return Array(errorsFirst.prefix(ConfigLimits.findingsMax))
   }
 }

@@ -2,6 +2,7 @@ import Primitives
 import SnapshotModel
 
 extension MeshObject {
+  /// Every use of the host by this object, collected by a walk that refuses none.
   public var hostUses: [HostUse] {
     var uses: [HostUse] = []
     _ = closingHostUses { use in
@@ -42,6 +43,8 @@ extension ObjectKind {
 
 /// Visits every field through which an object can access a node's host. Access log paths are exempt, because the node uses only
 /// their file name, inside its own directory.
+///
+/// Each `visit` asks `isRefused` about every use, and replaces a refusedCount path or address with one that cannot work.
 private struct HostUseWalk {
   private static let noSocket = "unix:///dev/null/not-granted"
   private static let socketScheme = "unix://"
@@ -173,11 +176,11 @@ private struct HostUseWalk {
   }
 
   private func refusesTarget(of ingress: Sidecar.Ingress, at path: FieldPath) -> Bool {
-    let usual = ["0.0.0.0", "[::]"].map { "\($0):\(ingress.port.number)" }
-    let target = ingress.defaultEndpoint ?? usual[0]
+    let workloadEndpoints = ["0.0.0.0", "[::]"].map { "\($0):\(ingress.port.number)" }
+    let target = ingress.defaultEndpoint ?? workloadEndpoints[0]
     if target.hasPrefix(Self.socketScheme) { return refusesSocket(target, at: path) }
     // An ingress entry without its own listener applies only to a port that the workload has registered.
-    return (ingress.opensListener || !usual.contains(target)) && refuses(.localPort, target, at: path)
+    return (ingress.opensListener || !workloadEndpoints.contains(target)) && refuses(.localPort, target, at: path)
   }
 
   private func visit(_ written: ServiceEntry) -> ServiceEntry {
@@ -187,17 +190,18 @@ private struct HostUseWalk {
       entry.endpoints[index].address = ""
     }
     guard written.endpoints.isEmpty, written.workloadSelector == nil else { return entry }
-    func refused(_ targets: [String], _ field: String) -> Int {
+    // Without endpoints, the proxy connects to the addresses or hosts themselves. One empty endpoint prevents that.
+    func refusedCount(_ targets: [String], _ field: String) -> Int {
       targets.enumerated().count { index, target in
         !target.contains { $0 == "/" || $0 == "*" } && refusesEndpoint(target, at: (.spec / field)[index])
       }
     }
     switch written.resolution {
-    case .fixed: if refused(written.addresses, "addresses") > 0 { entry.endpoints = [.empty] }
-    case .dns, .dnsRoundRobin: if refused(written.hosts, "hosts") > 0 { entry.endpoints = [.empty] }
+    case .fixed: if refusedCount(written.addresses, "addresses") > 0 { entry.endpoints = [.empty] }
+    case .dns, .dnsRoundRobin: if refusedCount(written.hosts, "hosts") > 0 { entry.endpoints = [.empty] }
     case .none, .dynamicDNS:
       // Only report forbidden addresses and hosts, because the proxy blocks them itself when it connects.
-      _ = refused(written.addresses, "addresses") + refused(written.hosts, "hosts")
+      _ = refusedCount(written.addresses, "addresses") + refusedCount(written.hosts, "hosts")
       _ = refuses(.anyAddress, "", at: .spec / "resolution")
     }
     return entry

@@ -9,7 +9,8 @@ extension LoginAttachments {
     /// The root route and the VirtualServices to which it delegates.
     let routes: [ObjectKey]
     let gateways: [ObjectKey]
-    let ofRoutes: Set<Int>
+    /// The indices in `logins` of the policies that target one of `routes`.
+    let routeLogins: Set<Int>
   }
 
   private var boundRoutes: [BoundRoute] {
@@ -23,8 +24,8 @@ extension LoginAttachments {
       let gateways: [ObjectKey] = (parents[root] ?? []).filter { routes[$0]?.contains(GatewayLogins.Target(root)) == true }
       if gateways.isEmpty { return nil }
       let family: [ObjectKey] = [root] + delegates(of: root).removingRepeats()
-      let ofRoutes: Set<Int> = Set(family.flatMap { byObject[GatewayLogins.Target($0)] ?? [] })
-      return BoundRoute(root: root, routes: family, gateways: gateways.sorted(), ofRoutes: ofRoutes)
+      let routeLogins: Set<Int> = Set(family.flatMap { byObject[GatewayLogins.Target($0)] ?? [] })
+      return BoundRoute(root: root, routes: family, gateways: gateways.sorted(), routeLogins: routeLogins)
     }
   }
 
@@ -36,19 +37,20 @@ extension LoginAttachments {
 
   /// Returns the backend service hosts behind each login policy that may set identity headers.
   package func services(domain: String) -> [Int: Set<String>] {
-    let wanted: Set<Int> = Set(logins.indices.filter { logins[$0].oidc != nil || !logins[$0].identityHeaders.isEmpty })
-    if wanted.isEmpty { return [:] }
-    let ofGateways: [ObjectKey: Set<Int>] = loginsOfGateways
+    let identifyingLogins: Set<Int> = Set(
+      logins.indices.filter { logins[$0].oidc != nil || !logins[$0].identityHeaders.isEmpty })
+    if identifyingLogins.isEmpty { return [:] }
+    let gatewayLogins: [ObjectKey: Set<Int>] = loginsOfGateways
     var found: [Int: Set<String>] = [:]
-    var known: [ObjectKey: [String]] = [:]
-    var added: [Int: Set<ObjectKey>] = [:]
+    var servicesByRoute: [ObjectKey: [String]] = [:]
+    var visitedRoutes: [Int: Set<ObjectKey>] = [:]
     for boundRoute in boundRoutes {
-      for index in boundRoute.ofRoutes.union(boundRoute.gateways.flatMap { ofGateways[$0] ?? [] }) {
-        guard wanted.contains(index) else { continue }
+      for index in boundRoute.routeLogins.union(boundRoute.gateways.flatMap { gatewayLogins[$0] ?? [] }) {
+        guard identifyingLogins.contains(index) else { continue }
         for route in boundRoute.routes {
-          guard added[index, default: []].insert(route).inserted else { continue }
-          if known[route] == nil { known[route] = services(of: route, domain: domain) }
-          found[index, default: []].formUnion(known[route] ?? [])
+          guard visitedRoutes[index, default: []].insert(route).inserted else { continue }
+          if servicesByRoute[route] == nil { servicesByRoute[route] = services(of: route, domain: domain) }
+          found[index, default: []].formUnion(servicesByRoute[route] ?? [])
         }
       }
     }
@@ -78,21 +80,28 @@ extension LoginAttachments {
   package func places(needing missing: Set<ObjectKey>, guardedGateways: Set<ObjectKey>, teams: Set<String>)
     -> [GatewayLogins.ClosedPlace]
   {
-    let ofGateways: [ObjectKey: Set<Int>] = loginsOfGateways
-    let broken: Set<ObjectKey> = Set(routes.keys.filter { !missing.isDisjoint(with: parts(ofGateway: $0, missing)) })
+    let gatewayLogins: [ObjectKey: Set<Int>] = loginsOfGateways
+    let brokenGateways: Set<ObjectKey> = Set(
+      routes.keys.filter { parts(ofGateway: $0, missing).contains(where: missing.contains) })
     var found: [GatewayLogins.ClosedPlace] = []
     for boundRoute in boundRoutes {
-      let gone: [ObjectKey] = boundRoute.routes.filter(missing.contains)
-      let refused: [[UInt8]] = gone.isEmpty ? [] : guardedPaths(of: boundRoute)
-      for gateway in boundRoute.gateways where !gone.isEmpty || broken.contains(gateway) {
-        let guards: Set<Int> = boundRoute.ofRoutes.union(ofGateways[gateway] ?? [])
-        let isGuarded: Bool = !guards.isEmpty || guardedGateways.contains(gateway)
-        if !isGuarded, refused.isEmpty { continue }
-        let causes: Set<String> = Set((gone + (broken.contains(gateway) ? [gateway] : [])).map(\.namespace))
-        let policy: Int? = guards.count == 1 && !guardedGateways.contains(gateway) && refused.isEmpty ? guards.first : nil
-        let (wanted, all) = requests(of: boundRoute.root)
-        let prefixes: [[UInt8]] = isGuarded ? all : refused
-        for host in hosts(of: gateway).flatMap({ own in wanted.compactMap { HostName.narrower($0, own) } }) {
+      let missingRoutes: [ObjectKey] = boundRoute.routes.filter(missing.contains)
+      let ruleGuardedPaths: [[UInt8]] = missingRoutes.isEmpty ? [] : guardedPaths(of: boundRoute)
+      for gateway in boundRoute.gateways where !missingRoutes.isEmpty || brokenGateways.contains(gateway) {
+        let loginIndices: Set<Int> = boundRoute.routeLogins.union(gatewayLogins[gateway] ?? [])
+        // A login or a policy of the Gateway closes all paths of the route. Otherwise only the paths of guarded rules close.
+        let guardsAllPaths: Bool = !loginIndices.isEmpty || guardedGateways.contains(gateway)
+        if !guardsAllPaths, ruleGuardedPaths.isEmpty { continue }
+        let missingObjects: [ObjectKey] = missingRoutes + (brokenGateways.contains(gateway) ? [gateway] : [])
+        let causes: Set<String> = Set(missingObjects.map(\.namespace))
+        let isOneLoginAlone: Bool = loginIndices.count == 1 && !guardedGateways.contains(gateway) && ruleGuardedPaths.isEmpty
+        let policy: Int? = isOneLoginAlone ? loginIndices.first : nil
+        let (routeHosts, routePrefixes) = requests(of: boundRoute.root)
+        let prefixes: [[UInt8]] = guardsAllPaths ? routePrefixes : ruleGuardedPaths
+        let servedHosts: [String] = hosts(of: gateway).flatMap { listenerHost in
+          routeHosts.compactMap { HostName.narrower($0, listenerHost) }
+        }
+        for host in servedHosts {
           for cause in causes.sorted() {
             found.append(
               GatewayLogins.ClosedPlace(
@@ -132,7 +141,8 @@ extension LoginAttachments {
     return own.listeners + listenerSets(of: gateway).flatMap(\.listeners)
   }
 
-  /// Returns the objects that a Gateway needs in order to open all of its listeners.
+  /// Returns the objects that a Gateway needs in order to open all of its listeners: itself, its ListenerSets, and those
+  /// of the `missing` Secrets and ReferenceGrants that its certificates may depend on.
   private func parts(ofGateway key: ObjectKey, _ missing: Set<ObjectKey>) -> [ObjectKey] {
     if let gateway = objects[key], key.kind == .gateway {
       let names: [String] = gateway.secretNames

@@ -32,9 +32,11 @@ package struct LoginAttachments: Sendable {
   package private(set) var policies: [Policy] = []
   /// Parallel to `policies`.
   package private(set) var logins: [Login] = []
+  /// The index in `policies` of the policy that protects each route or rule.
   package private(set) var targets: [GatewayLogins.Target: Int] = [:]
   /// The route objects that name each Gateway, without their delegates.
   package private(set) var routes: [ObjectKey: Set<GatewayLogins.Target>] = [:]
+  /// The index in `policies` of the policy that protects each Gateway or listener.
   private(set) var places: [Place: Int] = [:]
   private(set) var objects: [ObjectKey: MeshObject] = [:]
   /// The Gateways of each route object.
@@ -53,7 +55,9 @@ package struct LoginAttachments: Sendable {
     let settings: MeshObject? = all.first { $0.key == MeshConfiguration.key }?.object
     let root: String = MeshConfiguration.of(settings)?.rootNamespace ?? MeshConfiguration.key.namespace
     for stored in written {
-      guard case .securityPolicy(let spec) = stored.object.spec, spec.hasMethod || !spec.hasOtherGuards else { continue }
+      guard case .securityPolicy(let spec) = stored.object.spec else { continue }
+      // A policy without a method opens its targets. One that has only unenforced restrictions must not do that.
+      if !spec.hasMethod, spec.hasOtherGuards { continue }
       add(spec, stored, secrets, authorities, root: root)
     }
     judgeDelegates(teams: teams)
@@ -90,6 +94,7 @@ package struct LoginAttachments: Sendable {
 
   // MARK: Routes
 
+  /// Fills `routes` and `parents` from the Gateways that each route object names.
   private mutating func findParents(teams: Set<String>) {
     for (key, object) in objects {
       var gateways: Set<ObjectKey> = []
@@ -127,19 +132,20 @@ package struct LoginAttachments: Sendable {
     return service.http.compactMap(\.delegate).map { $0.key(from: key.namespace) }
   }
 
-  /// A root VirtualService's login also covers its delegates, unless the root's namespace gave a delegate another policy.
+  /// Checks the policies of delegates in another namespace than their root VirtualService. The root's login also covers its
+  /// delegates, and only a policy of the root's own namespace may replace it.
   private mutating func judgeDelegates(teams: Set<String>) {
     for root in objects.keys.filter({ $0.kind == .virtualService }).sorted() {
       let isGuarded: Bool = targets[GatewayLogins.Target(root)].map { !logins[$0].isOpen } ?? false
       for delegate in delegates(of: root).removingRepeats() where delegate.namespace != root.namespace {
-        guard let own = targets[GatewayLogins.Target(delegate)] else { continue }
+        guard let index = targets[GatewayLogins.Target(delegate)] else { continue }
         if teams.contains(root.namespace) {
-          policies[own].warnings.append("the \(root) of a team delegates to the \(delegate), so requests by that way get 500")
+          policies[index].warnings.append("the \(root) of a team delegates to the \(delegate), so requests by that way get 500")
         } else if isGuarded {
-          logins[own].problem =
+          logins[index].problem =
             "it would replace the login of the \(root), which delegates to it; delete one of the two policies"
         } else if teams.contains(delegate.namespace) {
-          policies[own].warnings += unreachablePaths(of: logins[own], on: delegate, below: root)
+          policies[index].warnings += unreachablePaths(of: logins[index], on: delegate, below: root)
         }
       }
     }
@@ -162,6 +168,7 @@ package struct LoginAttachments: Sendable {
 
   // MARK: Policies
 
+  /// Builds a policy's login from its spec, Secrets and annotations, and attaches the login to the policy's targets.
   private mutating func add(
     _ spec: LoginPolicy, _ stored: StoredObject, _ secrets: LoginSecrets, _ authorities: ProviderAuthorities, root: String
   ) {
@@ -194,6 +201,7 @@ package struct LoginAttachments: Sendable {
     for target in spec.targets { attach(policies.count - 1, to: target) }
   }
 
+  /// Lets the policy at `index` protect one target, unless an older policy does, and records the status and the gaps.
   private mutating func attach(_ index: Int, to target: LoginPolicy.Target) {
     let key = ObjectKey(kind: target.kind, namespace: policies[index].key.namespace, name: target.name)
     let isGateway: Bool = [.gateway, .kubernetesGateway, .listenerSet].contains(key.kind)
@@ -258,14 +266,14 @@ package struct LoginAttachments: Sendable {
     }
   }
 
+  /// Makes a team's policy fail if it applies at a Gateway that another namespace protects with a login.
   private mutating func confine(_ index: Int) {
     let policy: Policy = policies[index]
-    let guarded: [ObjectKey] = places.filter { !logins[$0.value].isOpen }.map(\.key.owner)
-    guard
-      let owner = guarded.filter({ $0.namespace != policy.key.namespace && policy.gateways.contains(gateway(of: $0)) }).min()
-    else {
-      return
+    let ownersWithLogin: [ObjectKey] = places.filter { !logins[$0.value].isOpen }.map(\.key.owner)
+    let foreignOwners: [ObjectKey] = ownersWithLogin.filter {
+      $0.namespace != policy.key.namespace && policy.gateways.contains(gateway(of: $0))
     }
+    guard let owner = foreignOwners.min() else { return }
     logins[index].problem = "a team cannot replace the login of the \(owner); delete the policy"
   }
 }

@@ -186,7 +186,9 @@ extension LoginPolicy.OpenID: FieldDecodable {
     }
     settings.clientID = fields.string("clientID") ?? ""
     clientID = fields.object("clientIDRef")
-    if settings.clientID.isEmpty == (clientID == nil) {
+    let hasInlineID: Bool = !settings.clientID.isEmpty
+    let hasSecretID: Bool = clientID != nil
+    if hasInlineID == hasSecretID {
       fields.error("clientID", "write exactly one of clientID and clientIDRef")
     }
     clientSecret = fields.required("clientSecret")
@@ -211,6 +213,8 @@ extension LoginPolicy.OpenID: FieldDecodable {
   }
 
   private mutating func readPaths(_ fields: inout Fields) {
+    // The URL is `SCHEME://AUTHORITY/PATH`. If the scheme or the authority is Envoy's placeholder for that of the request,
+    // its setting stays nil.
     if let written = fields.string("redirectURL") {
       let parts: [Substring] = written.split(separator: "://", maxSplits: 1)
       let scheme = String(parts.first ?? "")

@@ -6,7 +6,7 @@ final class LoginSecrets {
   private var secrets: [ObjectKey: Secret] = [:]
   private var grants: [(namespace: String, grant: GatewayAPI.ReferenceGrant)] = []
   private var files: [ObjectKey: PasswordFile] = [:]
-  private var keySets: [[ObjectKey]: [String: [UInt8]]] = [:]
+  private var apiKeysBySecrets: [[ObjectKey]: [String: [UInt8]]] = [:]
 
   init(_ objects: [StoredObject]) {
     for stored in objects {
@@ -15,6 +15,7 @@ final class LoginSecrets {
     }
   }
 
+  /// Whether policies of `namespace` may read the Secret: it lies in that namespace, or a ReferenceGrant allows it.
   func permits(_ secret: ObjectKey, to namespace: String) -> Bool {
     secret.namespace == namespace
       || grants.contains { place, grant in
@@ -61,12 +62,12 @@ final class LoginSecrets {
     return bytes
   }
 
-  private static func plain(_ bytes: [UInt8]) -> [UInt8] {
+  private static func trimmedText(_ bytes: [UInt8]) -> [UInt8] {
     Array(((try? SavedText.utf8(bytes)) ?? bytes)[...].withoutBlanksAround)
   }
 
   private func text(_ field: String, of name: LoginPolicy.SecretName, _ namespace: String) throws(Unusable) -> String {
-    String(decoding: Self.plain(try value(field, of: name, namespace)), as: UTF8.self)
+    String(decoding: Self.trimmedText(try value(field, of: name, namespace)), as: UTF8.self)
   }
 
   private func users(
@@ -84,16 +85,17 @@ final class LoginSecrets {
     return file.hashes
   }
 
+  /// Returns the API key of each client. If several Secrets name the same client, the first one wins.
   private func clients(of names: [LoginPolicy.SecretName], _ namespace: String) throws(Unusable) -> [String: [UInt8]] {
     let sources: [ObjectKey] = names.map { $0.key(seenFrom: namespace) }.removingRepeats()
-    if let known = keySets[sources], sources.allSatisfy({ permits($0, to: namespace) }) { return known }
+    if let cached = apiKeysBySecrets[sources], sources.allSatisfy({ permits($0, to: namespace) }) { return cached }
     var keys: [String: [UInt8]] = [:]
-    var owners: [[UInt8]: String] = [:]
+    var clientsByKey: [[UInt8]: String] = [:]
     for name in names.removingRepeats() {
       for (client, written) in try values(of: name, namespace).sorted(by: { $0.key < $1.key }) where keys[client] == nil {
-        let key: [UInt8] = Self.plain(written)
+        let key: [UInt8] = Self.trimmedText(written)
         if key.isEmpty { continue }
-        if let other = owners.updateValue(client, forKey: key) {
+        if let other = clientsByKey.updateValue(client, forKey: key) {
           throw Unusable(reason: "the clients \(other) and \(client) have the same API key; give each its own")
         }
         keys[client] = key
@@ -102,7 +104,7 @@ final class LoginSecrets {
     guard !keys.isEmpty else {
       throw Unusable(reason: "the Secrets of credentialRefs have no API key; add one for each client")
     }
-    keySets[sources] = keys
+    apiKeysBySecrets[sources] = keys
     return keys
   }
 }

@@ -4,14 +4,14 @@ import SnapshotModel
 struct GatewayAttachments {
   private let topology: GatewayAPI.Topology
   /// The classes of the Gateways that are not served.
-  private var others: [ObjectKey: String] = [:]
+  private var unservedClasses: [ObjectKey: String] = [:]
 
   init(_ index: ConfigurationIndex) {
     let objects = index.all
     topology = GatewayAPI.Topology(objects: objects, services: ChunkedArray(), domain: index.domain)
     let served = Set(topology.gateways.map(\.key))
     for stored in objects where !served.contains(stored.key) {
-      if case .kubernetesGateway(let gateway) = stored.object.spec { others[stored.key] = gateway.className }
+      if case .kubernetesGateway(let gateway) = stored.object.spec { unservedClasses[stored.key] = gateway.className }
     }
   }
 
@@ -20,11 +20,12 @@ struct GatewayAttachments {
     unservedClass(of: object).flatMap { References.istioClasses.contains($0) ? nil : $0 }
   }
 
+  /// The class that no gateway serves, if the object is that class, is a Gateway of it, or has only such Gateways as parents.
   private func unservedClass(of object: MeshObject) -> String? {
     let parents: [GatewayAPI.ObjectReference]
     switch object.spec {
     case .gatewayClass: return topology.classes[object.key] == nil ? object.key.name : nil
-    case .kubernetesGateway: return others[object.key]
+    case .kubernetesGateway: return unservedClasses[object.key]
     case .listenerSet(let set): parents = [set.parent]
     case .httpRoute(let route): parents = route.common.parents
     case .grpcRoute(let route): parents = route.common.parents
@@ -32,7 +33,7 @@ struct GatewayAttachments {
     default: return nil
     }
     let classes = parents.filter { $0.kind == "Gateway" }.compactMap {
-      others[ObjectKey(kind: .kubernetesGateway, namespace: $0.namespace ?? object.key.namespace, name: $0.name)]
+      unservedClasses[ObjectKey(kind: .kubernetesGateway, namespace: $0.namespace ?? object.key.namespace, name: $0.name)]
     }
     return classes.count == parents.count ? classes.first : nil
   }
@@ -58,7 +59,9 @@ struct GatewayAttachments {
 
   private static func findings(_ conditions: [GatewayAPI.Condition], at path: FieldPath) -> [Finding] {
     let failed = conditions.filter { !$0.isTrue && $0.reason != "NoValidCACertificate" }
-    return failed.map { finding($0, at: failed.count == conditions.count ? .root / "kind" : path) }
+    // A finding at `kind` says that the whole object has no effect.
+    let hasAllFailed: Bool = failed.count == conditions.count
+    return failed.map { finding($0, at: hasAllFailed ? .root / "kind" : path) }
   }
 
   private static func finding(_ condition: GatewayAPI.Condition, at path: FieldPath) -> Finding {

@@ -22,6 +22,8 @@ struct MigrationClassifier {
     gatewayScopeFile = repository.gatewayScopeFile
   }
 
+  /// Classifies the documents of one folder, which are given file by file. Where an object has several variants, references
+  /// resolve to the variant in the same file, or else to the one in the same folder.
   mutating func objects(of folder: [[Repository.Entry]], _ furtherChecks: (MeshObject) -> [Finding]) -> [MigrationVerdict
     .Object]
   {
@@ -33,12 +35,14 @@ struct MigrationClassifier {
     }
   }
 
+  /// Puts the entries' objects into the index, in place of other variants with the same keys.
   private mutating func prefer(_ entries: [Repository.Entry]) {
     for object in entries.compactMap(\.object) where index[object.key]?.object != object {
       index.put(StoredObject(object, created: 0))
     }
   }
 
+  /// Returns the verdict on one document, or nil for a document that is not the mesh's and has nothing to report.
   private mutating func object(
     of entry: Repository.Entry, _ attachments: GatewayAttachments?, _ furtherChecks: (MeshObject) -> [Finding]
   ) -> MigrationVerdict.Object? {
@@ -62,6 +66,7 @@ struct MigrationClassifier {
       file: document.file, line: start, outcome: outcome, causes: causes)
   }
 
+  /// Returns a document's outcome and the findings that explain it. Also counts its warnings and notes its migration steps.
   private mutating func judge(
     _ entry: Repository.Entry, isOfMesh: Bool, _ attachments: GatewayAttachments?, _ furtherChecks: (MeshObject) -> [Finding]
   ) -> (Outcome, [Finding]) {
@@ -72,16 +77,19 @@ struct MigrationClassifier {
     guard let changes = entry.changes else { return unrendered("a patch of kustomize", hint: "kustomize build") }
     guard let object = entry.object else {
       let errors = changes.findings.filter { $0.severity == .error }
-      if changes.skipped.isEmpty { return refusal(errors, of: entry) }
+      // A document that yields no object was either refused or skipped for its kind.
+      let isRefused: Bool = changes.skipped.isEmpty
+      if isRefused { return refusal(errors, of: entry) }
       if entry.group.hasSuffix("istio.io"), entry.kind != "IstioOperator", errors.isEmpty {
         return (.notIstios, [Self.remark("today's Istio has no \(entry.kind.prefix(80)) either; apply skips it")])
       }
-      let said = changes.findings.filter { $0.severity > .info }
-      if said.isEmpty { return (.inForce, said) }
-      return (entry.group.hasPrefix("gateway.networking.") ? .withoutEffect : .notIstios, said)
+      let warningsOrErrors = changes.findings.filter { $0.severity > .info }
+      if warningsOrErrors.isEmpty { return (.inForce, warningsOrErrors) }
+      return (entry.group.hasPrefix("gateway.networking.") ? .withoutEffect : .notIstios, warningsOrErrors)
     }
     if let name = otherClass(of: object, attachments) {
-      let reason = "of the class '\(name.prefix(80))', which another controller serves; --adopt treats it as the mesh's own"
+      let reason =
+        "of the class '\(name.prefix(80))', which another controller serves; --adopt treats it as the mesh's own"
       return (.notIstios, [Self.remark(reason)])
     }
     if case .ingress(let ingress) = object.spec, ingress.className == nil {
@@ -96,8 +104,8 @@ struct MigrationClassifier {
       index.remove(object.key)
       findings = Plan(applying: changes, to: &index, settings: settings).findings
       // Drop findings about other routes, which are reported when those routes are classified.
-      let ofRoutes = [Finding.Code.referenceNotFound, Code.portSelectorRequired, Code.notEnforced, Code.hostNotInGateway]
-      findings.removeAll { ofRoutes.contains($0.code) && $0.object != object.key.description }
+      let routeCodes = [Finding.Code.referenceNotFound, Code.portSelectorRequired, Code.notEnforced, Code.hostNotInGateway]
+      findings.removeAll { routeCodes.contains($0.code) && $0.object != object.key.description }
       index.put(StoredObject(object, created: 0))
     }
     let further = furtherChecks(object) + (attachments?.findings(of: object) ?? [])
@@ -108,6 +116,7 @@ struct MigrationClassifier {
     for finding in findings where finding.code == Finding.Code.uninjectedNamespace {
       steps.note("\(object.key): \(finding.reason); \(finding.hint ?? "")", command: nil)
     }
+    // Only findings with these codes show a difference from Istio. Other warnings would apply there too, and are only counted.
     let differences = [Finding.Code.notEnforced, Finding.Code.differentProxy, Finding.Code.droppedGuard]
     warnings += findings.count { $0.severity == .warning && !differences.contains($0.code) }
     findings.removeAll(where: \.listsUnreadKeys)
@@ -119,6 +128,7 @@ struct MigrationClassifier {
     return (object.isIdle(by: causes) ? .withoutEffect : .partly, causes)
   }
 
+  /// Counts the document as refused, unless every error is on a line with a placeholder, which marks an unrendered template.
   private func refusal(_ errors: [Finding], of entry: Repository.Entry) -> (Outcome, [Finding]) {
     guard !entry.isMovedMeshConfig, errors.allSatisfy({ entry.document.hasPlaceholder(at: $0.line) }) else {
       return (.refused, errors)
@@ -143,13 +153,15 @@ struct MigrationClassifier {
   /// If the files contain no Gateway, it is unknown which installed gateways are used, so all of them are included.
   mutating func noteGatewaysOfInstallation() {
     guard index.all(.gateway).isEmpty else { return }
-    for own in installed {
-      let definition = own.definition(for: [:])
+    for installedGateway in installed {
+      let definition = installedGateway.definition(for: [:])
       steps.note(
-        "run the gateway \(definition.key) that \(own.file) installs", definition, opening: definition.ports.map(\.port))
+        "run the gateway \(definition.key) that \(installedGateway.file) installs", definition,
+        opening: definition.ports.map(\.port))
     }
   }
 
+  /// Notes what the user must do for this object besides applying it, such as running a gateway for it.
   private mutating func noteSteps(for object: MeshObject, of entry: Repository.Entry) {
     let key = object.key
     switch object.spec {
@@ -159,19 +171,20 @@ struct MigrationClassifier {
       var selected = installed.filter { Labels.match(gateway.selector, $0.labels) }
       if let file = gatewayScopeFile {
         selected.removeAll { $0.namespace != key.namespace }
-        steps.note("apply \(file), too: its \(GatewayScope.variable) keeps each Gateway to its own namespace", command: nil)
+        steps.note(
+          "apply \(file), too: its \(GatewayScope.variable) keeps each Gateway to its own namespace", command: nil)
       }
       // Deduplicate, because overlays install variants of the same gateway.
       var seen: Set<String> = []
-      for own in selected {
-        let definition = own.definition(for: gateway.selector)
+      for installedGateway in selected {
+        let definition = installedGateway.definition(for: gateway.selector)
         guard seen.insert(definition.key).inserted else { continue }
-        steps.note("run the gateway \(definition.key) that \(own.file) installs", definition, opening: ports)
+        steps.note("run the gateway \(definition.key) that \(installedGateway.file) installs", definition, opening: ports)
       }
       guard selected.isEmpty else { return }
       let scope = gatewayScopeFile == nil ? GatewayScope(index) : GatewayScope(value: "true")
-      let usual = GatewayDefinition.nodeDefault
-      if scope.selects(gateway, key, namespace: usual.namespace, labels: usual.labels) {
+      let defaultGateway = GatewayDefinition.nodeDefault
+      if scope.selects(gateway, key, namespace: defaultGateway.namespace, labels: defaultGateway.labels) {
         steps.noteDefaultGateway(opening: ports)
       } else {
         let definition = MissingGateway.definition(for: gateway, key, scope, index)
@@ -204,10 +217,10 @@ struct MigrationClassifier {
     let matches = filter.patches.filter { !$0.effects.isEmpty && $0.match.context == .gateway }.map(\.match)
     let named = matches.flatMap { MatchedSettings([], where: $0).namedPorts }
     for (port, target) in [(80, UInt16(8080)), (443, 8443)] where named.contains(target) {
-      let isWritten = index.all.contains { stored in
+      let isOpenedByGateway = index.all.contains { stored in
         if case .gateway(let gateway) = stored.object.spec { gateway.servers.contains { $0.port == target } } else { false }
       }
-      guard !isWritten else { continue }
+      guard !isOpenedByGateway else { continue }
       steps.note(
         "the \(key) holds only where port \(target) is open: add its gateway with --port \(port):\(target), "
           + "or write \(port) in its match", command: nil)

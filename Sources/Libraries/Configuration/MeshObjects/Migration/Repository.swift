@@ -25,24 +25,26 @@ struct Repository {
   init(_ sources: [ConfigSource], namespace fallback: String) {
     let files = sources.map(WrittenDocument.all)
     let kustomizations = Kustomizations(Array(files.joined()))
-    var places: [Substring: Int] = [:]
+    var folderIndices: [Substring: Int] = [:]
     for (source, documents) in zip(sources, files) {
       let namespace = kustomizations.namespace(of: source.name) ?? fallback
       let isPatch = kustomizations.isPatch(source.name)
       gateways += documents.flatMap { InstalledGateway.all(in: $0, namespace: namespace) }
       if documents.contains(where: { GatewayScope(setBy: $0.tree)?.isOwnNamespace == true }) { gatewayScopeFile = source.name }
       let folder = source.name[..<(source.name.lastIndex(of: "/") ?? source.name.startIndex)]
-      let place = places[folder] ?? folders.count
-      places[folder] = place
-      if place == folders.count { folders.append([]) }
-      folders[place].append(documents.compactMap { Self.entry($0, namespace: namespace, isPatch: isPatch) })
+      let index = folderIndices[folder] ?? folders.count
+      let isNewFolder: Bool = index == folders.count
+      folderIndices[folder] = index
+      if isNewFolder { folders.append([]) }
+      folders[index].append(documents.compactMap { Self.entry($0, namespace: namespace, isPatch: isPatch) })
     }
   }
 
   private static func entry(_ document: WrittenDocument, namespace: String, isPatch: Bool) -> Entry? {
     guard let version = document.head("apiVersion"), let kind = document.head("kind") else { return nil }
     let moved = meshConfig(in: document.tree["spec"], of: kind).flatMap(configMap)
-    let node = isPatch || document.tree["$patch"].exists ? nil : moved ?? document.tree.node
+    let isKustomizePatch: Bool = isPatch || document.tree["$patch"].exists
+    let node = isKustomizePatch ? nil : moved ?? document.tree.node
     return Entry(
       document: document, kind: kind, group: version.contains("/") ? String(version.prefix { $0 != "/" }) : "",
       namespace: document.tree["metadata"]["namespace"].text ?? namespace,

@@ -8,17 +8,18 @@ struct WrittenDocument {
 
   var tree: DocumentTree { DocumentTree(try? content.get()) }
 
+  /// Splits a file at its `---` lines and parses each part alone. A list yields its items, and a syntax error yields a failure.
   static func all(in source: ConfigSource) -> [WrittenDocument] {
     let lines = String(decoding: source.bytes, as: UTF8.self).split(omittingEmptySubsequences: false) {
       $0 == "\n" || $0 == "\r\n"
     }
     let starts = [0] + lines.indices.dropFirst().filter { lines[$0].hasPrefix("---") }
     return zip(starts, starts.dropFirst() + [lines.count]).flatMap { start, end -> [WrittenDocument] in
-      let own = Array(lines[start..<end])
-      let (documents, error) = YAMLParser.parse(Array((own.joined(separator: "\n") + "\n").utf8))
+      let documentLines = Array(lines[start..<end])
+      let (documents, error) = YAMLParser.parse(Array((documentLines.joined(separator: "\n") + "\n").utf8))
       let contents: [Result<YAMLNode, YAMLError>] =
         ChangeSet.expandLists(documents).map { .success($0) } + (error.map { [.failure($0)] } ?? [])
-      return contents.map { WrittenDocument(file: source.name, offset: start, content: $0, lines: own) }
+      return contents.map { WrittenDocument(file: source.name, offset: start, content: $0, lines: documentLines) }
     }
   }
 
@@ -69,6 +70,7 @@ struct Kustomizations {
     return path.indices.reversed().lazy.compactMap { namespaces[Array(path[..<$0])] }.first
   }
 
+  /// The components of `path`, relative to `folder`, with `.` and `..` resolved.
   private static func steps(_ path: String, from folder: [Substring] = []) -> [Substring] {
     path.split(separator: "/").reduce(into: folder) { steps, step in
       if step == "..", let last = steps.last, last != ".." {

@@ -63,9 +63,9 @@ public struct ChangeSet: Sendable {
   public init(_ sources: [ConfigSource], defaultNamespace: String = "default", isFixed: Bool = false) {
     var bytes = 0
     for source in sources {
-      let known = objects.count
+      let objectsBefore = objects.count
       add(source, DocumentDecoder(source: source.name, defaultNamespace: defaultNamespace, isNamespaceFixed: isFixed))
-      bytes += objects[known...].sum(\.canonical.count)
+      bytes += objects[objectsBefore...].sum(\.canonical.count)
       guard bytes > ConfigLimits.changeBytesMax else { continue }
       findings.append(
         Finding(
@@ -73,6 +73,7 @@ public struct ChangeSet: Sendable {
           reason: "the objects so far have more than \(ConfigLimits.changeBytesMax) bytes", hint: "no further source was read"))
       break
     }
+    // Whether an unenforced access control is an error depends on which controller serves the object's class.
     let classes = objects.filter { !$0.key.kind.isNamespaced || $0.key == AdoptedClasses.key }
     findings = GuardAdmission.findings(findings, of: objects) { key in classes.first { $0.key == key } }
   }
@@ -92,14 +93,15 @@ public struct ChangeSet: Sendable {
     let (documents, error) = YAMLParser.parse(source.bytes)
     var errors = 0
     for document in Self.expandLists(documents) {
-      let before = decoder.findings.count
+      let findingsBefore = decoder.findings.count
       let outcome = decoder.decode(document)
       if case .object(let object) = outcome { add(object, document, source.name) }
-      if case .skipped(let left) = outcome {
-        skipped.append(left)
-        if let scope = GatewayScope(setBy: DocumentTree(document)) { add(scope, setBy: left, &decoder) }
+      if case .skipped(let skippedDocument) = outcome {
+        skipped.append(skippedDocument)
+        if let scope = GatewayScope(setBy: DocumentTree(document)) { add(scope, setBy: skippedDocument, &decoder) }
       }
-      errors += decoder.findings[before...].count {
+      // Errors that may later be dropped or tolerated do not count towards the limit that stops the reading.
+      errors += decoder.findings[findingsBefore...].count {
         $0.severity == .error && $0.code != Finding.Code.unenforcedGuard && !$0.sparesStored
       }
       if errors >= ConfigLimits.findingsMax {

@@ -25,12 +25,12 @@ public struct ObjectStamp: Hashable, Sendable {
   /// - Parameter seconds: now, since 1970.
   public static func write(_ bytes: [UInt8], over old: [UInt8]?, at seconds: Int64) -> [UInt8] {
     guard let new = StampedDocument(bytes) else { return bytes }
-    guard let old, let before = StampedDocument(old) else {
+    guard let old, let previous = StampedDocument(old) else {
       return new.bytes(with: ObjectStamp(generation: 1, changed: seconds))
     }
-    if new.content == before.content { return old }
-    if new.specification == before.specification { return new.bytes(with: before.stamp, created: before.created) }
-    return new.bytes(with: ObjectStamp(generation: before.stamp.generation + 1, changed: seconds), created: before.created)
+    if new.content == previous.content { return old }
+    if new.specification == previous.specification { return new.bytes(with: previous.stamp, created: previous.created) }
+    return new.bytes(with: ObjectStamp(generation: previous.stamp.generation + 1, changed: seconds), created: previous.created)
   }
 
   /// Reads the stamp of a stored document.
@@ -71,7 +71,7 @@ private struct StampedDocument {
   private let metadata: [YAMLEntry]
   private let rest: [YAMLEntry]
 
-  /// Fails if the bytes are not an object or have no stamp.
+  /// Fails if the bytes are not an object, or are of the core API group, which has no stamps and no slash in `apiVersion`.
   init?(_ bytes: [UInt8]) {
     guard let document = YAMLParser.parse(bytes).documents.first, case .mapping(let entries) = document.value,
       case .mapping(let metadata)? = document["metadata"]?.value, case .string(let version)? = document["apiVersion"]?.value,
@@ -83,7 +83,9 @@ private struct StampedDocument {
     rest = entries.filter { $0.key != "metadata" }
   }
 
+  /// The document without its metadata.
   var specification: [UInt8] { JSONText.canonical(node(rest)) }
+  /// The document with its metadata, but without the stamp.
   var content: [UInt8] { bytes(metadata) }
 
   func bytes(with stamp: ObjectStamp, created: Int64? = nil) -> [UInt8] {

@@ -18,8 +18,11 @@ struct BrokenReferences {
   private let settings: ReferenceRules.Settings
   /// The objects that the change may affect. No others are looked at.
   let routes: [ObjectKey]
-  private let known: Set<Place>
+  /// The problems that `routes` had before the change. They are not reported again.
+  private let problemsBefore: Set<Place>
 
+  /// Collects the objects that refer to a changed object, or that a change of `exportTo` defaults or of the discovered
+  /// namespaces affects, and notes which problems they already have.
   init(_ changes: [Plan.Change], before state: ConfigurationIndex, _ settings: ReferenceRules.Settings) {
     func defaults(_ object: MeshObject?) -> Visibility.Defaults {
       MeshConfiguration.of(object).map(Visibility.Defaults.init) ?? Visibility.Defaults()
@@ -50,7 +53,7 @@ struct BrokenReferences {
     self.settings = settings
     routes = Array(concerned.sorted().prefix(ConfigLimits.analyzedMax))
     // A problem that already affected all callers also counts as known for some callers.
-    known = Set(
+    problemsBefore = Set(
       Self.problems(of: routes, in: state, settings).flatMap { key, problem in
         [false, problem.isEvident].map { Place(key: key, path: problem.path, code: problem.code, isEvident: $0) }
       })
@@ -59,10 +62,12 @@ struct BrokenReferences {
   /// The objects that need these objects, directly or through an alias.
   private static func users(of objects: [MeshObject], in state: ConfigurationIndex) -> [ObjectKey] {
     var found = Set<ObjectKey>()
-    var open = objects
-    while let object = open.popLast() {
-      open += state.concerned(by: object).filter { found.insert($0).inserted && $0.kind == .service }.compactMap {
-        state[$0]?.object
+    var unvisited = objects
+    while let object = unvisited.popLast() {
+      for user in state.concerned(by: object) {
+        let isNew: Bool = found.insert(user).inserted
+        // A Service that refers to another is an alias, so its own users are affected too.
+        if isNew, user.kind == .service, let alias = state[user]?.object { unvisited.append(alias) }
       }
     }
     return Array(found)
@@ -90,7 +95,8 @@ struct BrokenReferences {
   func findings(after next: ConfigurationIndex) -> [Finding] {
     Self.problems(of: routes, in: next, settings).filter {
       $0.problem.severity == .warning
-        && !known.contains(Place(key: $0.key, path: $0.problem.path, code: $0.problem.code, isEvident: $0.problem.isEvident))
+        && !problemsBefore.contains(
+          Place(key: $0.key, path: $0.problem.path, code: $0.problem.code, isEvident: $0.problem.isEvident))
     }.map { $0.problem.finding(of: $0.key) }
   }
 

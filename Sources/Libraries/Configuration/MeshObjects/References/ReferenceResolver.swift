@@ -128,42 +128,48 @@ final class ReferenceResolver {
     // A route with no clients yet is checked from its own namespace, and only for problems that affect all callers.
     let exportedTo = Visibility.resolve(exportTo, own: namespace, byDefault: ["."]).sorted().map { $0 == "*" ? namespace : $0 }
     let checkedClients = all.isEmpty ? exportedTo.map { Client(namespace: $0) } : all
-    var ofHost: UnresolvedReference?
-    var ofPort: UnresolvedReference?
-    var ofSubset: UnresolvedReference?
+    var hostProblem: UnresolvedReference?
+    var portProblem: UnresolvedReference?
+    var subsetProblem: UnresolvedReference?
     for client in checkedClients {
-      ofHost = ofHost ?? problem(ofGateway: client, destination)
+      hostProblem = hostProblem ?? problem(ofGateway: client, destination)
       let (finalHost, named, service) = directory.target(of: host, seenFrom: client.namespace)
       guard let service else {
-        ofHost = ofHost ?? problem(ofHost: finalHost, destination, in: namespace, for: client)
+        hostProblem = hostProblem ?? problem(ofHost: finalHost, destination, in: namespace, for: client)
         continue
       }
-      ofHost =
-        ofHost ?? service.aliasTarget.flatMap { directory.undiscovered(host: $0, toldTo: namespace, at: destination.hostPath) }
-      ofHost = ofHost ?? problem(ofSidecarFor: service, destination, in: namespace, for: client)
-      if ofPort == nil {
-        ofPort = problem(ofPortAt: service, destination, in: namespace)
-        let fitsAnother = ofPort != nil && candidates.contains { problem(ofPortAt: $0, destination, in: namespace) == nil }
+      hostProblem =
+        hostProblem
+        ?? service.aliasTarget.flatMap { directory.undiscovered(host: $0, toldTo: namespace, at: destination.hostPath) }
+      hostProblem = hostProblem ?? problem(ofSidecarFor: service, destination, in: namespace, for: client)
+      if portProblem == nil {
+        portProblem = problem(ofPortAt: service, destination, in: namespace)
+        let fitsAnother = portProblem != nil && candidates.contains { problem(ofPortAt: $0, destination, in: namespace) == nil }
         if fitsAnother, finalHost == host, !teams.contains(namespace) {
-          ofPort?.hint =
+          portProblem?.hint =
             "callers in \(place(of: client, toldTo: namespace)) use its definition in \(service.namespace); add the port there"
         }
       }
       // For a Gateway API backend that is an alias, the port must also exist on the alias itself.
       if case .backend = destination.form, finalHost != host, let alias = named {
-        ofPort = ofPort ?? problem(ofPortAt: alias, destination, in: namespace)
+        portProblem = portProblem ?? problem(ofPortAt: alias, destination, in: namespace)
       }
-      ofSubset = ofSubset ?? problem(ofSubsetAt: service, destination, in: namespace, for: client)
+      subsetProblem = subsetProblem ?? problem(ofSubsetAt: service, destination, in: namespace, for: client)
     }
-    ofHost?.isEvident = candidates.isEmpty
+    // A problem is evident if it remains whichever client calls: no candidate defines the host, or the ports of all
+    // candidates together do not fit.
+    hostProblem?.isEvident = candidates.isEmpty
     if var merged = candidates.first {
       merged.ports = candidates.contains { $0.ports == nil } ? nil : candidates.flatMap { $0.ports ?? [] }.removingRepeats()
       let lenient = problem(ofPortAt: merged, destination, in: namespace)
       let isEvident = lenient != nil && (destination.port != nil || lenient?.code == Code.portSelectorRequired)
-      ofPort?.isEvident = isEvident
+      portProblem?.isEvident = isEvident
     }
-    if ofHost != nil, ofSubset == nil { ofSubset = problem(ofUndefinedSubsetOf: host, destination, in: namespace) }
-    return [ofHost, ofPort, ofSubset].compactMap { $0 }.filter { $0.isEvident || !all.isEmpty }
+    if hostProblem != nil, subsetProblem == nil {
+      subsetProblem = problem(ofUndefinedSubsetOf: host, destination, in: namespace)
+    }
+    let hasClients: Bool = !all.isEmpty
+    return [hostProblem, portProblem, subsetProblem].compactMap { $0 }.filter { $0.isEvident || hasClients }
   }
 
   /// A gateway serves a route only if the mesh sees both its workload and its Gateway.
@@ -179,6 +185,7 @@ final class ReferenceResolver {
       ? "the namespace \(client.namespace)" : "other namespaces"
   }
 
+  /// Explains why a client finds no service for `host`: it is undiscovered, an endless alias, not exported, or unknown.
   private func problem(
     ofHost host: String, _ destination: WrittenDestination, in namespace: String, for client: Client
   ) -> UnresolvedReference {
@@ -206,9 +213,9 @@ final class ReferenceResolver {
     ofSidecarFor service: ServiceDirectory.Definition, _ destination: WrittenDestination, in namespace: String,
     for client: Client
   ) -> UnresolvedReference? {
-    guard case .backend = destination.form,
-      clients.importing(client, { admits in !admits(service.host, service.namespace) }) != nil
-    else { return nil }
+    guard case .backend = destination.form else { return nil }
+    let workloadsWithoutService: Client? = clients.importing(client) { admits in !admits(service.host, service.namespace) }
+    guard workloadsWithoutService != nil else { return nil }
     return UnresolvedReference(
       subject: .hiddenHost, path: destination.hostPath,
       reason: "a Sidecar hides \(service.host) from clients in \(place(of: client, toldTo: namespace))",

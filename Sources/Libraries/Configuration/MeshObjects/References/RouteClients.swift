@@ -55,11 +55,13 @@ final class RouteClients {
     Visibility.resolve(written, own: namespace, byDefault: directory.defaults.virtualServices)
   }
 
+  /// The clients of a VirtualService: the gateways that it is bound to, and for `mesh` the callers whose Sidecars import it.
   private func clients(hosts written: [String], gateways: [String], _ exportTo: Set<String>, in namespace: String) -> [Client] {
     GatewayName.resolve(gateways, namespace: namespace).flatMap { name -> [Client] in
       guard name == GatewayName.mesh else { return gateway(named: name).map { clients(at: $0, seeing: exportTo) } ?? [] }
       let hosts = written.map { HostName.resolve($0, namespace: namespace, domain: settings.domain) }
       let teamScope = TeamScope(namespace, among: settings.teams, domain: settings.domain)
+      // A team's rules reach other namespaces only if all hosts are the team's own services.
       let isForOthers = teamScope.map { hosts.allSatisfy($0.owns) } ?? true
       return callers(of: hosts, exportTo, in: namespace).filter { isForOthers || $0.namespace == namespace }
         .compactMap { client in
@@ -68,6 +70,7 @@ final class RouteClients {
     }
   }
 
+  /// The clients of a Gateway API route: the gateways of its parent Gateways, and the callers of its parent services.
   func clients(of route: GatewayAPI.Topology.Route) -> [Client] {
     let namespace = route.key.namespace
     return route.common.parents.flatMap { parent -> [Client] in
@@ -99,6 +102,7 @@ final class RouteClients {
       for match in matches {
         let gateways = match["gateways"].texts
         guard gateways.isEmpty || GatewayName.resolve(gateways, namespace: namespace).contains(client.gateway) else { continue }
+        // Conditions on the source do not apply at a gateway, nor in a match that lists gateways.
         if client.isGateway || !gateways.isEmpty { return client }
         let source = match["sourceNamespace"].text ?? ""
         if source.isEmpty || source == client.namespace { selectors.append(match["sourceLabels"].textMap) }
@@ -126,24 +130,25 @@ final class RouteClients {
   /// The workloads of a client whose Sidecar passes a test. The test is given a function that says whether the Sidecar admits
   /// a host of a namespace.
   func importing(_ client: Client, _ test: (@escaping (String, String) -> Bool) -> Bool) -> Client? {
-    let own = sidecars(in: client.namespace)
-    let general = (own + sidecars(in: directory.rootNamespace)).first { $0.selects([:]) == nil }
+    let localSidecars = sidecars(in: client.namespace)
+    func hasSelector(_ sidecar: Sidecar) -> Bool { sidecar.selects([:]) != nil }
+    let defaultSidecar = (localSidecars + sidecars(in: directory.rootNamespace)).first { !hasSelector($0) }
     func passes(_ sidecar: Sidecar?) -> Bool {
       test { host, namespace in
         guard let egress = sidecar?.egress, !egress.isEmpty, !client.isGateway else { return true }
         return egress.contains { Visibility.admits($0.hosts, host: host, of: namespace, client: client.namespace) }
       }
     }
-    guard own.contains(where: { $0.selects([:]) != nil }) else { return passes(general) ? client : nil }
+    guard localSidecars.contains(where: hasSelector) else { return passes(defaultSidecar) ? client : nil }
     return client.narrowed { labels in
-      passes(own.first { $0.selects(labels) == true } ?? general)
+      passes(localSidecars.first { $0.selects(labels) == true } ?? defaultSidecar)
     }
   }
 
   /// Oldest first.
   private func sidecars(in namespace: String) -> [Sidecar] {
     guard directory.discovered.contains(namespace) else { return [] }
-    if let known = sidecars[namespace] { return known }
+    if let cached = sidecars[namespace] { return cached }
     let stored = index.definitions(of: .scope(.sidecar, namespace)).compactMap { index[$0] }.sorted(by: StoredObject.isOlder)
     let found = stored.compactMap { item -> Sidecar? in
       if case .sidecar(let sidecar) = item.object.spec { sidecar } else { nil }
@@ -162,8 +167,9 @@ final class RouteClients {
     clients(at: gateway).filter { Visibility.binds(exportTo, gatewayIn: gateway.namespace, workloadIn: $0.namespace) }
   }
 
+  /// The gateway workloads that serve a Gateway of either API. If none is known, the place where one is expected.
   private func clients(at key: ObjectKey) -> [Client] {
-    if let known = byGateway[key] { return known }
+    if let cached = byGateway[key] { return cached }
     let name = "\(key.namespace)/\(key.name)"
     var found: [Client] = []
     if case .gateway(let gateway)? = index[key]?.object.spec {

@@ -51,6 +51,7 @@ public enum ServiceChoice {
   ///
   /// - Parameter services: the merged services of a host, one for each namespace.
   /// - Returns: `named` is the service under the given name, which may be an alias, and `host` is the last name on the way.
+  ///   `service` is the service that gets the calls; nil if the client sees none, or the chain of aliases is too long.
   @inlinable public static func target<Item>(
     of host: String, seenFrom client: String, teams: Set<String>, services: (String) -> [Item],
     definition: (Item) -> some ServiceDefinition
@@ -58,6 +59,7 @@ public enum ServiceChoice {
     var host = host
     var named: Item?
     for _ in 0..<aliasDepthMax {
+      // Of the services that the client sees, take the one in its own namespace, or else the one that precedes the others.
       var chosen: Item?
       for item in services(host) where Visibility.allows(definition(item).exportTo, client) {
         if let best = chosen.map(definition) {
@@ -67,6 +69,7 @@ public enum ServiceChoice {
         chosen = item
       }
       named = named ?? chosen
+      // Follow an alias only if a service of the target name takes calls from the alias's namespace.
       guard let alias = chosen.map(definition), let next = alias.aliasTarget,
         services(next).contains(where: { definition($0).takesCalls(from: alias.namespace, teams: teams) })
       else { return (host, named, chosen) }

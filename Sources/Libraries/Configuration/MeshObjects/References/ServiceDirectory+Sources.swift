@@ -88,6 +88,8 @@ extension ServiceDirectory.Definition {
       ports: settings.registeredPorts[host]?.sorted().map { Int($0) })
   }
 
+  /// The definitions in a document that may be invalid, read without decoding it: one for each host of a ServiceEntry, and
+  /// otherwise one.
   fileprivate static func all(of resource: AnalyzedResource, domain: String, _ defaults: Visibility.Defaults) -> [Self] {
     let spec = resource.spec
     func ports(areUDP: Bool) -> [Int] {
@@ -97,6 +99,7 @@ extension ServiceDirectory.Definition {
     func exported(_ written: [String], _ byDefault: [String]) -> Set<String> {
       Visibility.resolve(written, own: resource.namespace, byDefault: byDefault)
     }
+    // Start with the definition of a ServiceImport. The other kinds replace what differs.
     var definition = Self(
       host: ExportedService.host(resource.name, in: resource.namespace), namespace: resource.namespace, name: resource.name,
       origin: .serviceImport, exportTo: exported([], defaults.services), ports: ports(areUDP: false),

@@ -70,7 +70,7 @@ final class ServiceDirectory {
 
   /// The services of just this host or wildcard, one for each namespace that defines it.
   func services(named host: String) -> [Definition] {
-    if let known = services[host] { return known }
+    if let cached = services[host] { return cached }
     var all = source.definitions(host).filter { discovered.contains($0.namespace) }.map(withOwnService)
     // Configuration files alone do not reveal which sites exist.
     if all.isEmpty, let whole = ExportedService.wholeHost(of: host) {
@@ -104,6 +104,7 @@ final class ServiceDirectory {
     return first
   }
 
+  /// Resolves a host for a client in the namespace `client`. `ServiceChoice.target` explains the result.
   func target(of host: String, seenFrom client: String) -> (host: String, named: Definition?, service: Definition?) {
     ServiceChoice.target(of: host, seenFrom: client, teams: teams, services: services(named:), definition: { $0 })
   }
@@ -163,7 +164,7 @@ final class ServiceDirectory {
 
   /// The rules of each pattern that covers a host: the most specific pattern first, and its rules in the order they apply.
   private func rules(covering host: String) -> [[Rule]] {
-    if let known = rulesByHost[host] { return known }
+    if let cached = rulesByHost[host] { return cached }
     func selectorsFirst(_ rule: Rule) -> Int { rule.selector == nil ? 1 : 0 }
     let found = ([host] + HostName.wildcards(covering: host).filter { $0 != host }).map { pattern in
       source.rules(pattern).filter { discovered.contains($0.namespace) }.sorted {
@@ -192,10 +193,12 @@ final class ServiceDirectory {
     let patterns = rules(covering: service.host)
     for place in Visibility.placesOfRules(for: client, serviceNamespace: service.namespace, rootNamespace: rootNamespace) {
       for rules in patterns {
-        let own = rules.filter { $0.namespace == place.namespace }
-        guard var first = own.first(where: { place.admits(exportTo: $0.exportTo, selector: $0.selector, labels: labels) })
+        let rulesAtPlace = rules.filter { $0.namespace == place.namespace }
+        guard
+          var first = rulesAtPlace.first(where: { place.admits(exportTo: $0.exportTo, selector: $0.selector, labels: labels) })
         else { continue }
-        first.subsets = own.filter { $0.exportTo == first.exportTo && $0.selector == first.selector }.flatMap(\.subsets)
+        let mergedRules = rulesAtPlace.filter { $0.exportTo == first.exportTo && $0.selector == first.selector }
+        first.subsets = mergedRules.flatMap(\.subsets)
         return first
       }
     }

@@ -24,7 +24,8 @@ struct UnresolvedReference {
   var isEvident: Bool = false
 
   func isSuppressed(by object: MeshObject) -> Bool {
-    AnalysisInput.suppressedCodes(object.meta.annotations)?.isDisjoint(with: [code, "*"]) == false
+    guard let suppressed = AnalysisInput.suppressedCodes(object.meta.annotations) else { return false }
+    return suppressed.contains(code) || suppressed.contains("*")
   }
 
   static func unknown(host: String, at path: FieldPath) -> UnresolvedReference {

@@ -47,14 +47,7 @@ package struct ResponsePolicyAttachments: Sendable {
       let namespace = stored.key.namespace
       if teams.contains(namespace) { written.overrides?.removeAll(where: \.rule.namesHost) }
       let (policy, problem) = resolve(written, stored.key, byKey)
-      let path = FieldPath.spec / "targetSelectors"
-      var targets = written.targets
-      for (kind, selectors) in Dictionary(grouping: written.selectors, by: \.kind).sorted(by: { $0.key < $1.key }) {
-        for object in byKind[ObjectKey(kind: kind, namespace: namespace, name: "")] ?? []
-        where selectors.contains(where: { $0.labels.matches(object.meta.labels) }) {
-          targets.append(BackendTrafficPolicy.Target(kind: kind, name: object.key.name, section: nil, path: path))
-        }
-      }
+      let targets = written.targets + Self.selectedTargets(of: written, in: namespace, among: byKind)
       var conditions: [ObjectKey: GatewayAPI.Condition] = [:]
       for target in targets {
         let key = ObjectKey(kind: target.kind, namespace: namespace, name: target.name)
@@ -67,7 +60,8 @@ package struct ResponsePolicyAttachments: Sendable {
         let gateways = subjects[key]?.gateways.prefix(ResponsePolicyLimits.ancestors) ?? []
         for gateway in gateways.isEmpty ? [key] : gateways {
           // Keep the first problem at each Gateway, and add no Gateway beyond the limit.
-          let mayRecord: Bool = conditions[gateway]?.isTrue ?? (conditions.count < ResponsePolicyLimits.ancestors)
+          let hasRoom: Bool = conditions.count < ResponsePolicyLimits.ancestors
+          let mayRecord: Bool = if let recorded = conditions[gateway] { recorded.isTrue } else { hasRoom }
           guard mayRecord else { continue }
           conditions[gateway] = refusal ?? problem ?? .accepted
         }
@@ -76,6 +70,22 @@ package struct ResponsePolicyAttachments: Sendable {
     }
   }
 
+  /// The objects that a policy's `targetSelectors` select.
+  ///
+  /// - Parameter byKind: all objects, grouped under a key that has their kind and namespace, and an empty name.
+  private static func selectedTargets(
+    of policy: BackendTrafficPolicy, in namespace: String, among byKind: [ObjectKey: [MeshObject]]
+  ) -> [BackendTrafficPolicy.Target] {
+    let path = FieldPath.spec / "targetSelectors"
+    var targets: [BackendTrafficPolicy.Target] = []
+    for (kind, selectors) in Dictionary(grouping: policy.selectors, by: \.kind).sorted(by: { $0.key < $1.key }) {
+      for object in byKind[ObjectKey(kind: kind, namespace: namespace, name: "")] ?? []
+      where selectors.contains(where: { $0.labels.matches(object.meta.labels) }) {
+        targets.append(BackendTrafficPolicy.Target(kind: kind, name: object.key.name, section: nil, path: path))
+      }
+    }
+    return targets
+  }
   package var isEmpty: Bool { byPlace.isEmpty }
 
   /// The policy of a listener, else that of its whole Gateway.

@@ -94,19 +94,19 @@ package enum SharedLimit: Sendable, CaseIterable {
     owner: (Claim) -> (namespace: String, places: Int)
   ) -> [Claim] {
     var room: [String: Int] = [:]
-    var first: [Claim] = []
-    var last: [Claim] = []
+    var withinShare: [Claim] = []
+    var beyondShare: [Claim] = []
     for claim in claims {
       let (namespace, places) = owner(claim)
       guard teams.contains(namespace) else {
-        first.append(claim)
+        withinShare.append(claim)
         continue
       }
       let left: Int =
         room[namespace] ?? TeamQuota(of: objects(ObjectKey(kind: .namespace, namespace: "", name: namespace))).share(of: self)
       room[namespace] = places <= left ? left - places : left
-      if places <= left { first.append(claim) } else { last.append(claim) }
+      if places <= left { withinShare.append(claim) } else { beyondShare.append(claim) }
     }
-    return first + last
+    return withinShare + beyondShare
   }
 }

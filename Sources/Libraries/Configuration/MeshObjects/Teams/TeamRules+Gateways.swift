@@ -14,7 +14,8 @@ extension TeamRules {
     let placement = GatewayAPI.Placement(gateway, key, in: index, teams: settings.teams)
     let sites = placement.serving(among: settings.gatewaySites)
     // A team may use any port on a VIP that an address pool grants to it.
-    let ports = !placement.vips.isEmpty && placement.vips == placement.addresses ? [] : gateway.listeners.map(\.port)
+    let listensOnlyAtVIPs: Bool = !placement.vips.isEmpty && placement.vips == placement.addresses
+    let ports = listensOnlyAtVIPs ? [] : gateway.listeners.map(\.port)
     return problems(at: sites, ports: ports, .spec, adding: "--for \(key.name)")
   }
 
@@ -23,23 +24,28 @@ extension TeamRules {
     return [refusal(.spec / "parentRef", "add listeners to a shared gateway", hint: "have its owner add \(listenerAdvice)")]
   }
 
+  /// Checks the gateway workloads that would serve a team's Gateway. They must be the team's own, and one that listens at its
+  /// node's addresses may open only the ports that an administrator gave it.
+  ///
+  /// - Parameter operand: the operand of the `gateway add` command in the hint.
   private func problems(at sites: [GatewaySite], ports: [UInt16], _ path: FieldPath, adding operand: String) -> [Problem] {
-    let own = sites.filter { $0.namespace == namespace }
+    let teamSites = sites.filter { $0.namespace == namespace }
     let hint = "an administrator gives it one: mesh-node gateway add \(operand) -n \(namespace) --address ADDRESS"
     var found: [Problem] = []
     if let other = sites.first(where: { $0.namespace != namespace }) {
       found.append(
-        own.isEmpty
+        teamSites.isEmpty
           ? refusal(path, "configure the gateway \(other.namespace)/\(other.name) in place of its own", hint: hint)
           : narrowed(path, "Gateways", hint: nil))
     }
-    for site in own where GatewayLabels.addresses(site.labels).isEmpty && XDSRole(labels: site.labels) == nil {
+    for site in teamSites where GatewayLabels.addresses(site.labels).isEmpty && XDSRole(labels: site.labels) == nil {
       guard let port = ports.first(where: { site.targetPorts[$0] == nil }) else { continue }
       return found + [refusal(.spec, "open port \(port) of a node without an address or port of its own", hint: hint)]
     }
     return found
   }
 
+  /// Refuses a selector that is meant for the shared gateway. If it also selects a gateway of the team, this is only a warning.
   func problems(of target: PolicyTarget, at path: FieldPath = .spec / "selector") -> [Problem] {
     let shared = settings.gateways.map(\.labels).filter(GatewayLabels.isDefault) + [GatewayDefinition.nodeDefault.labels]
     guard shared.contains(where: target.singlesOut) else { return [] }
@@ -59,13 +65,13 @@ extension TeamRules {
       case .gateway(let gateway)? = index[ObjectKey(kind: .gateway, namespace: parts[0], name: parts[1])]?.object.spec
     else { return [] }
     let prefix = "\(namespace)/"
+    // A server grants a host by listing `NAMESPACE/HOST`. A wildcard excludes the more specific hosts of others on the port.
     let granted = gateway.servers.flatMap { server in
-      server.hosts.map { $0.lowercased() }.filter { $0.hasPrefix(prefix) }.map {
-        written -> (host: String, withheld: [String]) in
+      let grants: [String] = server.hosts.map { $0.lowercased() }.filter { $0.hasPrefix(prefix) }
+      return grants.map { written -> (host: String, withheld: [String]) in
         let host = String(written.dropFirst(prefix.count))
-        return (
-          host, host.hasPrefix("*") ? TeamScope.withheld(from: host, by: otherHosts(at: server.port, beside: gateway)) : []
-        )
+        guard host.hasPrefix("*") else { return (host, []) }
+        return (host, TeamScope.withheld(from: host, by: otherHosts(at: server.port, beside: gateway)))
       }
     }
     func isGranted(_ host: String) -> Bool {
@@ -96,6 +102,8 @@ extension TeamRules {
       + "{\(GatewayAPI.NamespaceSelection.nameLabel): \(namespace)}}}}"
   }
 
+  /// Checks each parent of a team's route. At another namespace's Gateway, the route may lead only to Services, and needs a
+  /// listener that names the team and leaves it a host.
   func problems(of route: GatewayAPI.Topology.Route) -> [Problem] {
     route.common.parents.enumerated().compactMap { position, parent in
       let path = (FieldPath.spec / "parentRefs")[position]

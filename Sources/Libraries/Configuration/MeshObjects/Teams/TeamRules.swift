@@ -38,11 +38,14 @@ public struct TeamRules {
   ) -> [Finding] {
     guard !settings.teams.isEmpty else { return [] }
     var found: [Finding] = []
-    for (namespace, own) in Dictionary(grouping: objects, by: \.key.namespace).sorted(by: { $0.key < $1.key }) {
+    for (namespace, teamObjects) in Dictionary(grouping: objects, by: \.key.namespace).sorted(by: { $0.key < $1.key }) {
       guard let rules = TeamRules(namespace, index, settings) else { continue }
-      for (position, object) in own.enumerated() {
+      for (position, object) in teamObjects.enumerated() {
         let place = place(object.key)
-        found += (rules.problems(of: object) + (position == 0 ? rules.excess(after: own, replacing: old) : [])).map { problem in
+        var problems: [Problem] = rules.problems(of: object)
+        // The quota belongs to the whole namespace, so report it only once, at the first object.
+        if position == 0 { problems += rules.excess(after: teamObjects, replacing: old) }
+        found += problems.map { problem in
           Finding(
             severity: problem.severity, code: problem.code, source: place?.source ?? "",
             position: place?.document.position(of: problem.path), object: object.key.description, path: problem.path,
@@ -129,9 +132,11 @@ public struct TeamRules {
     }
   }
 
+  /// A team's VirtualService must not capture other namespaces' calls to foreign hosts, lead them or a shared gateway out of
+  /// the namespace, or take a host at a shared gateway that was not granted to the team.
   private func problems(of rules: VirtualService, _ object: MeshObject) -> [Problem] {
     let gateways = GatewayName.resolve(rules.gateways, namespace: namespace)
-    let shared = gateways.filter { $0 != GatewayName.mesh && !$0.hasPrefix("\(namespace)/") }
+    let sharedGateways = gateways.filter { $0 != GatewayName.mesh && !$0.hasPrefix("\(namespace)/") }
     let isForMesh = gateways.contains(GatewayName.mesh)
     let isForOthers = isForMesh && isExported(rules.exportTo, mesh?.virtualServiceExportTo)
     let foreign = TenantRules(index, settings: settings).foreignHosts(of: object, in: index)
@@ -143,13 +148,13 @@ public struct TeamRules {
       found.append(narrowed(.spec / "hosts", "rules for hosts other than its services"))
     }
     if let host = teamScope.foreignDestination(of: rules) {
-      if !shared.isEmpty {
+      if !sharedGateways.isEmpty {
         found.append(refusal(.spec, "lead a shared gateway to \(host)", hint: "route to services of \(namespace)"))
       } else if isForOthers, teamScope.takesOnlyOwnCalls(rules) {
         found.append(refusal(.spec, "lead the callers of other namespaces to \(host)", hint: Self.keepHome))
       }
     }
-    return found + shared.flatMap { ungranted(rules.hosts.filter { !isForMesh || !teamScope.owns($0) }, at: $0) }
+    return found + sharedGateways.flatMap { ungranted(rules.hosts.filter { !isForMesh || !teamScope.owns($0) }, at: $0) }
   }
 
   private func problems(of entry: ServiceEntry) -> [Problem] {

@@ -62,7 +62,11 @@ package struct TeamScope {
   /// Whether a Service must be hidden from other namespaces. An ExternalName Service could redirect their traffic, and a headless
   /// one would capture traffic to its hosts' addresses.
   package func keepsPrivate(_ service: KubernetesService) -> Bool {
-    service.isHeadless || service.externalName.map { !$0.utf8.contains(ASCII.dot) || !owns($0) } ?? false
+    if service.isHeadless { return true }
+    guard let target = service.externalName else { return false }
+    // An `externalName` without a dot is not completed with the namespace, as the host of a rule would be.
+    let namesOwnService: Bool = target.utf8.contains(ASCII.dot) && owns(target)
+    return !namesOwnService
   }
 }
 

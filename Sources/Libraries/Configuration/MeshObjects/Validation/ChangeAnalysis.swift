@@ -6,10 +6,14 @@ struct ChangeAnalysis {
   /// The kinds whose selectors are analysed here. Other rules check the selectors of the remaining kinds.
   private static let selectingKinds: Set<ObjectKind> = [.destinationRule, .sidecar, .telemetry]
 
+  /// Nil if the change and its related objects are too many to analyze.
   private let input: AnalysisInput?
   /// The keys of the changed objects, indexed by the names that analyzers use for them.
   private let keys: [String: ObjectKey]
 
+  /// Builds the analyzers' input from the changed objects, the stored objects related to them, the mesh-wide settings and, if
+  /// a selector has changed, the workloads of the namespaces concerned.
+  ///
   /// - Parameter state: the configuration with the change already applied.
   init(_ changeSet: ChangeSet, in state: ConfigurationIndex, settings: ReferenceRules.Settings) {
     let objects = changeSet.objects
@@ -20,9 +24,9 @@ struct ChangeAnalysis {
     }
     var hosts = objects.reduce(into: Set<String>()) { $0.formUnion(state.hosts(of: $1)) }
     // A cross-site host name also has the ports of the local service, so include that service.
-    for own in hosts.compactMap({ ExportedService.ownHost(of: $0, domain: settings.domain) }) {
-      hosts.insert(own)
-      related.formUnion(state.definitions(of: .host(own)).filter { $0.kind == .service })
+    for localHost in hosts.compactMap({ ExportedService.ownHost(of: $0, domain: settings.domain) }) {
+      hosts.insert(localHost)
+      related.formUnion(state.definitions(of: .host(localHost)).filter { $0.kind == .service })
     }
     // A ServiceExport and its service's routes do not reference each other, so add the routes explicitly.
     for object in objects where object.key.kind == .serviceExport {

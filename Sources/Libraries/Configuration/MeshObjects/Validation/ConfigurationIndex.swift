@@ -41,6 +41,7 @@ public struct ConfigurationIndex: Sendable {
   private(set) var objects: [ObjectKey: StoredObject] = [:]
   /// The access-control objects, other than logins, whose protection a change to another object can weaken.
   private(set) var dependentGuards: Set<ObjectKey> = []
+  /// For each name, the objects that define or configure it, and the objects that refer to it.
   private var definers: [Name: Set<ObjectKey>] = [:]
   private var users: [Name: Set<ObjectKey>] = [:]
   private var byNamespace: [String: Set<ObjectKey>] = [:]
@@ -133,9 +134,10 @@ public struct ConfigurationIndex: Sendable {
 
   /// The SecurityPolicies whose findings may depend on objects of these kinds. No HTTPRoute bears on the login of a Gateway.
   package func logins(dependingOn kinds: Set<ObjectKind>) -> [ObjectKey] {
-    let read = kinds.intersection(LoginAttachments.kinds)
-    let others = read.isSubset(of: [.httpRoute, .grpcRoute]) ? [] : definitions(of: .logins(ofRoutes: false))
-    return read.isEmpty ? [] : definitions(of: .logins(ofRoutes: true)) + others
+    let relevantKinds = kinds.intersection(LoginAttachments.kinds)
+    if relevantKinds.isEmpty { return [] }
+    let areOnlyRoutes: Bool = relevantKinds.isSubset(of: [.httpRoute, .grpcRoute])
+    return definitions(of: .logins(ofRoutes: true)) + (areOnlyRoutes ? [] : definitions(of: .logins(ofRoutes: false)))
   }
 
   /// The objects that configure a host by name or by a covering wildcard. For a wildcard, also those of the hosts it covers.
@@ -194,6 +196,7 @@ public struct ConfigurationIndex: Sendable {
     HostName.resolve(host, namespace: key.namespace, domain: domain)
   }
 
+  /// The names under which `definers` lists an object.
   private func defined(by object: MeshObject) -> [Name] {
     let key = object.key
     let named = object.serviceHosts(domain: domain).flatMap { [Name.host($0), .domain($0.drop { $0 != "." })] }
@@ -227,6 +230,7 @@ public struct ConfigurationIndex: Sendable {
     }
   }
 
+  /// The names under which `users` lists an object: those of the hosts and objects that it refers to.
   private func used(by object: MeshObject) -> [Name] {
     let key = object.key
     switch object.spec {

@@ -5,7 +5,7 @@ import SnapshotModel
 extension References {
   /// Checks an Istio Gateway.
   func problems(of gateway: Gateway, _ key: ObjectKey) -> [Problem] {
-    guard !settings.gateways.isEmpty || settings.workloads != nil else { return [] }
+    guard knowsWorkloads else { return [] }
     let scope = GatewayScope(index)
     guard
       let workload = settings.gateways.first(where: { scope.selects(gateway, key, namespace: $0.namespace, labels: $0.labels) })
@@ -36,12 +36,12 @@ extension References {
   func problems(
     of listeners: [GatewayAPI.Listener], _ owner: MeshObject, _ parents: [GatewayAPI.ObjectReference]
   ) -> [Problem] {
-    let own = owner.key.namespace
+    let ownerNamespace = owner.key.namespace
     return listeners.enumerated().flatMap { position, listener -> [Problem] in
       guard let tls = listener.tls, !tls.isPassthrough else { return [] }
       let path = (FieldPath.spec / "listeners")[position] / "tls" / "certificateRefs"
       return tls.certificates.enumerated().filter { $1.group.isEmpty && $1.kind == "Secret" }.compactMap { item, reference in
-        secret(reference.name, in: reference.namespace ?? own, at: path[item] / "name", writtenIn: own)
+        secret(reference.name, in: reference.namespace ?? ownerNamespace, at: path[item] / "name", writtenIn: ownerNamespace)
       }
     } + refusedParts(of: owner, parents)
   }
@@ -72,7 +72,9 @@ extension References {
     ]
   }
 
-  /// Whether the running gateways are known. They are not when only files are checked.
+  /// Whether the settings describe the workloads of a cluster, so that a missing gateway means something.
+  private var knowsWorkloads: Bool { !settings.gateways.isEmpty || settings.workloads != nil }
+  /// Whether it is known on which nodes the gateways run, or that there are none. It is not when only files are checked.
   private var knowsGateways: Bool { !settings.gatewaySites.isEmpty || (settings.workloads != nil && settings.gateways.isEmpty) }
 
   /// Reports a Gateway that asks to be private, but may be served by a gateway that listens at its node's addresses.
@@ -85,6 +87,7 @@ extension References {
     return report.findings
   }
 
+  /// Reports a Gateway that no gateway workload serves, or that one serves under another name or identity than requested.
   private func unplaced(_ gateway: GatewayAPI.Gateway, _ placement: GatewayAPI.Placement) -> [Problem] {
     guard knowsGateways, gateway.addresses.allSatisfy(\.isSupported) else { return [] }
     let serving = placement.serving(among: settings.gatewaySites)
@@ -127,7 +130,7 @@ extension References {
 
   func unserved(_ ingress: Ingress) -> [Problem] {
     let wanted = GatewayDefinition.nodeDefault
-    guard ingress.className != nil, !settings.gateways.isEmpty || settings.workloads != nil,
+    guard ingress.className != nil, knowsWorkloads,
       !settings.gateways.contains(where: { $0.labels["istio"] == wanted.labels["istio"] })
     else { return [] }
     return [unserved(.spec, "no gateway has the label istio=ingressgateway", wanted)]
@@ -158,10 +161,11 @@ extension References {
       hint: "no node serves this \(object.key.kind.documentKind); use \(GatewayAPI.className)\(adoption)")
   }
 
-  private func secret(_ name: String, in namespace: String, at path: FieldPath, writtenIn own: String) -> Problem? {
+  private func secret(_ name: String, in namespace: String, at path: FieldPath, writtenIn ownerNamespace: String) -> Problem? {
     func exists(_ namespace: String) -> Bool { index[ObjectKey(kind: .secret, namespace: namespace, name: name)] != nil }
     if exists(namespace) || index.awaitsCertificate(in: name, namespace: namespace) { return nil }
-    let advice = exists(own) ? "the one in \(own) is not read: write it with namespace: \(namespace); " : ""
+    let advice =
+      exists(ownerNamespace) ? "the one in \(ownerNamespace) is not read: write it with namespace: \(namespace); " : ""
     return missing(
       path, "there is no Secret \(namespace)/\(name.prefix(253))", hint: advice + "until there is one, TLS handshakes fail")
   }

@@ -28,14 +28,14 @@ public struct Plan: Sendable {
 
   /// Plans to apply `changeSet` over a state, which is left as it was.
   public init(applying changeSet: ChangeSet, to state: inout ConfigurationIndex, settings: ReferenceRules.Settings) {
-    var problems: [Finding] = []
+    var redactionErrors: [Finding] = []
     changes = changeSet.objects.sorted { $0.key < $1.key }.map { object in
       if object.isSealed {
         // A redacted export is being applied again, so keep the stored values.
         if let old = state[object.key]?.object {
           return Change(action: .unchanged, key: object.key, object: old, difference: [])
         }
-        problems.append(
+        redactionErrors.append(
           Finding(
             severity: .error, code: Finding.Code.schema, source: changeSet.places[object.key]?.source ?? "",
             position: changeSet.places[object.key]?.document.position, object: object.key.description, path: .root / "data",
@@ -54,14 +54,16 @@ public struct Plan: Sendable {
     let replaced = changeSet.objects.compactMap { state[$0.key] }
     let broken = BrokenReferences(excess.isEmpty ? planned : [], before: state, settings)
     var gaps: [GuardGap] = []
+    // `copied`, `replaced` and `broken` have noted the state before the change. The checks below see the state after it.
     let ofChange: [Finding] = state.trying(changeSet.objects) { next in
-      let own =
+      let documentFindings =
         GuardAdmission.findings(changeSet.findings, of: changeSet.objects) { next[$0]?.object }
         + GuardAdmission.adopted(by: planned, in: next)
       // Stop if the change exceeds the budget: cross-object rules do work for each pair of items.
-      guard excess.isEmpty else { return GuardAdmission.findings(own, of: planned) + problems + excess }
+      guard excess.isEmpty else { return GuardAdmission.findings(documentFindings, of: planned) + redactionErrors + excess }
       let found =
-        GuardAdmission.findings(own, of: planned) + problems + ReferenceRules.check(changeSet, in: next, settings: settings)
+        GuardAdmission.findings(documentFindings, of: planned) + redactionErrors
+        + ReferenceRules.check(changeSet, in: next, settings: settings)
         + TeamRules.findings(of: changeSet.objects, replacing: replaced, in: next, settings) { changeSet.places[$0] }
       gaps = GuardCoverage.gaps(ofGuardsBeside: planned.map(\.key), in: next, settings)
       let analyzed = ChangeAnalysis(changeSet, in: next, settings: settings).findings(besides: found)

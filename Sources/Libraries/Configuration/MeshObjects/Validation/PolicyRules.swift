@@ -8,7 +8,8 @@ package enum PolicyRules {
 
   /// Whether a policy is in dry-run mode.
   package static func isDryRun(_ meta: ObjectMeta) -> Bool {
-    meta.annotations[dryRun].map { truthValues.contains($0) && ["1", "t"].contains($0.lowercased().prefix(1)) } ?? false
+    guard let flag = meta.annotations[dryRun], truthValues.contains(flag) else { return false }
+    return ["1", "t", "true"].contains(flag.lowercased())
   }
 
   static func check(_ policy: AuthorizationPolicy, meta: ObjectMeta, into report: inout Report) {
@@ -79,14 +80,17 @@ package enum PolicyRules {
     let all = Set(hosts.map { $0.lowercased() })
     if all.contains("*") || all.contains("*:*") { return }
     // Listing the usual ports is enough to allow clients, but not to deny them: a client can put any port in the host.
-    let named = Set(
+    let hostsWithPort = Set(
       all.filter { !guards || $0.hasSuffix(":*") }.compactMap { host in host.lastIndex(of: ":").map { host[..<$0] } })
     let bare = hosts.firstIndex { host in
       let host = host.lowercased()
-      return !host.hasSuffix("*") && (host.hasSuffix("]") || !host.contains(":")) && !named.contains(host[...])
-        && !all.contains(host + "*")
+      // An IPv6 address in brackets has colons, but no port.
+      let lacksPort: Bool = !host.hasSuffix("*") && (host.hasSuffix("]") || !host.contains(":"))
+      let isCoveredByAnother: Bool = hostsWithPort.contains(host[...]) || all.contains(host + "*")
+      return lacksPort && !isCoveredByAnother
     }
-    guard let bare, case let host = hosts[bare].prefix(80) else { return }
+    guard let bare else { return }
+    let host = hosts[bare].prefix(80)
     report.warning(
       path[bare],
       "routes for \(host) also serve '\(host):PORT', but this rule does not match it: "
@@ -95,6 +99,7 @@ package enum PolicyRules {
       hint: "add '\(host):*' to the list")
   }
 
+  /// Whether an attribute comes from authentication, and so is not available to the rules of a CUSTOM policy.
   private static func isKnownLate(_ key: String) -> Bool {
     key.hasPrefix("request.auth.")
       || ["source.namespace", "source.serviceAccount", "source.principal", "source.trustDomain"].contains(key)

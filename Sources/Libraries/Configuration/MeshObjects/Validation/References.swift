@@ -107,6 +107,7 @@ struct References {
     }
   }
 
+  /// Reports a port that the nodes themselves use.
   private func taken(_ port: UInt16, at path: FieldPath) -> Problem? {
     settings.nodePorts?.owner(of: port).map { owner in
       Problem(
@@ -119,11 +120,12 @@ struct References {
 
   private mutating func unresolved(of object: MeshObject) -> [Problem] {
     let found = resolver.problems(of: object)
-    // Report no further problems for an unknown host.
-    let lost = Set(found.compactMap { if case .unknownHost = $0.subject { $0.path.enclosing } else { nil } } as [FieldPath])
+    // If a destination's host is unknown, do not report its subset too.
+    let destinationsWithoutHost = Set(
+      found.compactMap { if case .unknownHost = $0.subject { $0.path.enclosing } else { nil } } as [FieldPath])
     return found.filter { problem in
-      (problem.subject != .subset || !lost.contains(problem.path.enclosing))
-        && !problem.isSuppressed(by: object)
+      let followsFromHost: Bool = problem.subject == .subset && destinationsWithoutHost.contains(problem.path.enclosing)
+      return !followsFromHost && !problem.isSuppressed(by: object)
     }.map { warning($0, status: object.key.kind.group == GatewayAPI.group ? 500 : 503) }
   }
 

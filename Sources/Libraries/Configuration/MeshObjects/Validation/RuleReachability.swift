@@ -96,15 +96,18 @@ extension VirtualService.HTTPMatch {
   /// Whether this match shadows `later`, by Istio's rules: both match a prefix, and `later` has the longer one and the same
   /// authority, port, headers and parameters. Its other conditions may be stricter.
   fileprivate func covers(_ later: Self) -> Bool {
-    guard case .prefix(let own)? = uri, case .prefix(let other)? = later.uri, ignoreURICase == later.ignoreURICase,
-      own != other, other.utf8.starts(with: own.utf8)
-    else { return false }
-    let isSame =
+    guard case .prefix(let prefix)? = uri, case .prefix(let laterPrefix)? = later.uri else { return false }
+    let isShorterPrefix: Bool = prefix != laterPrefix && laterPrefix.utf8.starts(with: prefix.utf8)
+    guard isShorterPrefix, ignoreURICase == later.ignoreURICase else { return false }
+    let hasSameFields: Bool =
       authority == later.authority && port == later.port && headers == later.headers && withoutHeaders == later.withoutHeaders
       && queryParams == later.queryParams
-    guard isSame, method == nil || method == later.method, scheme == nil || scheme == later.scheme,
-      Labels.match(sourceLabels, later.sourceLabels), sourceNamespace.isEmpty || sourceNamespace == later.sourceNamespace
-    else { return false }
+    let coversMethod: Bool = method == nil || method == later.method
+    let coversScheme: Bool = scheme == nil || scheme == later.scheme
+    let coversNamespace: Bool = sourceNamespace.isEmpty || sourceNamespace == later.sourceNamespace
+    guard hasSameFields, coversMethod, coversScheme, coversNamespace, Labels.match(sourceLabels, later.sourceLabels) else {
+      return false
+    }
     if gateways.isEmpty { return true }
     return !later.gateways.isEmpty && later.gateways.allSatisfy(gateways.contains)
   }

@@ -63,14 +63,19 @@ struct TenantRules {
   /// Returns another namespace that owns the host or, for a wildcard, any host that it covers.
   private func owner(of host: String, besides namespace: String, _ index: ConfigurationIndex) -> String? {
     if let found = serviceNamespace(in: host) { return found == namespace ? nil : found }
-    if host.hasPrefix("*"), zones.contains(where: { HostName.covers(host, "a.a\($0)") }) { return "every namespace" }
-    let keys = host.hasPrefix("*") ? index.definitions(ofHost: host) : index.definitions(of: .host(host))
+    let isWildcard: Bool = host.hasPrefix("*")
+    // `a.a` stands for any service of any namespace.
+    if isWildcard, zones.contains(where: { HostName.covers(host, "a.a\($0)") }) { return "every namespace" }
+    // Any other host belongs to the namespaces whose ServiceEntries define it.
+    let keys = isWildcard ? index.definitions(ofHost: host) : index.definitions(of: .host(host))
     let owners = keys.filter { key in
       guard case .serviceEntry(let entry)? = index[key]?.object.spec else { return false }
       return entry.hosts.contains { HostName.covers(host, $0.lowercased()) }
     }
-    let all = Set(owners.map(\.namespace)).filter { $0 == namespace || !teams.contains($0) }
-    return all.contains(namespace) && !host.hasPrefix("*") ? nil : all.subtracting([namespace]).min()
+    let claimants = Set(owners.map(\.namespace)).filter { $0 == namespace || !teams.contains($0) }
+    // A namespace may route an exact host that it defines itself, even if others define it too.
+    if !isWildcard, claimants.contains(namespace) { return nil }
+    return claimants.subtracting([namespace]).min()
   }
 
   /// Extracts the namespace from `name.namespace.svc.domain` or `*.namespace.svc.domain`.

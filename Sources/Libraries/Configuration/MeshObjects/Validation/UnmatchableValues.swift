@@ -83,6 +83,8 @@ enum UnmatchableValues {
 
   // MARK: Identities
 
+  /// Checks that a principal has the form `TRUST-DOMAIN/ns/NAMESPACE/sa/ACCOUNT`, or is a prefix or suffix pattern for one.
+  /// For the usual wrong forms, guesses the principal that was meant.
   private static func principal(_ value: String, namespace: String) -> Mistake? {
     if value.lowercased().hasPrefix("spiffe:") {
       let rest: Substring = value.dropFirst("spiffe:".count).drop { $0 == "/" }
@@ -92,10 +94,11 @@ enum UnmatchableValues {
     // A wildcard trust domain is expanded to the mesh's trust domain and its aliases.
     let hasWideDomain: Bool = parts.count > 1 && parts[0].hasPrefix("*") && parts[0] != "*"
     let checked: String = hasWideDomain ? String(value.dropFirst()) : value
-    let others: String = "write one '*', at the start or the end, or use namespaces or serviceAccounts"
-    if let mistake = wildcard(checked, hint: others) { return mistake }
+    let wildcardHint: String = "write one '*', at the start or the end, or use namespaces or serviceAccounts"
+    if let mistake = wildcard(checked, hint: wildcardHint) { return mistake }
     if value.hasPrefix("*") { return nil }
     let isPrefix: Bool = value.hasSuffix("*")
+    // `DOMAIN/ns/NAMESPACE…` must go on with `/sa/ACCOUNT`, unless a `*` ends it earlier.
     if parts.count > 2, parts[1] == "ns" {
       let isWhole: Bool = parts.count == 5 && parts[3] == "sa" && !parts.contains("")
       var endsBeforeAccount: Bool { parts.count == 3 || (parts.count == 4 && "sa".hasPrefix(parts[3].dropLast())) }
@@ -103,6 +106,7 @@ enum UnmatchableValues {
       return form(parts[0], parts[2], parts.count > 3 && parts.last != "sa" ? parts[parts.count - 1] : "*")
     }
     if let user = kubernetesUser(value) { return form(nil, user[0], user[1]) }
+    // `ns/NAMESPACE…` or `/ns/NAMESPACE…` lacks the trust domain.
     if let start = parts.firstIndex(of: "ns"), start == 0 || parts[0].isEmpty, parts.count > start + 1 {
       return form(nil, parts[start + 1], parts.count > start + 2 ? parts[parts.count - 1] : "*")
     }
@@ -114,9 +118,11 @@ enum UnmatchableValues {
       let namesNamespace: Bool = parts.count > 2 && parts[1] != "sa"
       return form(nil, namesNamespace ? parts[1] : namespace, parts[parts.count - 1])
     }
+    // `NAMESPACE/ACCOUNT`, which differs from a foreign identity in that its first part is no domain.
     return parts.count == 2 && !parts[0].contains(".") ? form(nil, parts[0], parts[1]) : nil
   }
 
+  /// The mistake of a malformed principal, with a hint that assembles the right one from these parts.
   private static func form(_ domain: String?, _ namespace: String, _ account: String) -> Mistake {
     let accountPattern: String = account.isEmpty ? "*" : account
     let path: String = namespace.hasSuffix("*") ? namespace : "\(namespace)/sa/\(accountPattern)"
@@ -164,6 +170,7 @@ enum UnmatchableValues {
     }
     if hasQuery || value.contains("{") { return bothEnds(value) }
     let segments: [Substring] = value.split(separator: "/", omittingEmptySubsequences: false)
+    // For the hint, rewrite the globs and `:name` parameters of other routers as a path template.
     let template: [Substring] = segments.enumerated().map { index, segment in
       if segment == "**" || (segment == "*" && index == segments.count - 1) { return "{**}" }
       if segment == "*" && index > 0 { return "{*}" }
@@ -172,7 +179,8 @@ enum UnmatchableValues {
     }
     let hint: String = write(template.joined(separator: "/"))
     if segments.contains(where: { $0.hasPrefix(":") && $0.count > 1 }) { return ("paths have no named parameters", hint) }
-    return template.contains { $0.contains("*") && !$0.hasPrefix("{") } ? wildcard(value) : wildcard(value, hint: hint)
+    let hasStarInsideSegment: Bool = template.contains { $0.contains("*") && !$0.hasPrefix("{") }
+    return hasStarInsideSegment ? wildcard(value) : wildcard(value, hint: hint)
   }
 }
 

@@ -4,6 +4,7 @@ import Primitives
 ///
 /// Charts put keys such as `istio.io/rev` on every object, so a key is a warning only if Istio is known to change calls by it.
 enum UnreadKeys {
+  /// A key by which Istio changes calls, and the consequence of ignoring it.
   private struct Loss {
     let kind: ObjectKind
     let place: IstioKey.Place
@@ -40,16 +41,16 @@ enum UnreadKeys {
   static func check(_ meta: ObjectMeta, _ spec: MeshObject.Spec, kind: ObjectKind, into report: inout Report) {
     for (place, written) in [(IstioKey.Place.labels, meta.labels), (.annotations, meta.annotations)] {
       let path: FieldPath = .root / "metadata" / place.rawValue
-      var idle: [String] = []
+      var unreadNames: [String] = []
       for name in istioKeys(among: written) where !IstioKey.isRead(name, in: place, of: spec) {
         let loss: Loss? = losses.first { $0.kind == kind && $0.place == place && $0.name == name }
         if let loss, !loss.idleValues.contains(written[name]?.lowercased() ?? "") {
           report.notEnforced(path / name, "\(name): \(loss.consequence)")
         } else if !report.findings.contains(where: { $0.path == path / name }) {
-          idle.append(name)
+          unreadNames.append(name)
         }
       }
-      note(idle, at: path, into: &report)
+      note(unreadNames, at: path, into: &report)
     }
     if case .workloadGroup(let group) = spec {
       note(istioKeys(among: group.annotations), at: .spec / "metadata" / "annotations", into: &report)

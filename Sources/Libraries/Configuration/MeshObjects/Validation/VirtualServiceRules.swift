@@ -27,23 +27,24 @@ enum VirtualServiceRules {
   private static func isHost(_ host: String, of service: VirtualService) -> Bool {
     if NameForm.isWildcardHost(host) { return true }
     let parts = host.split(separator: "_.", maxSplits: 3, omittingEmptySubsequences: false).map(String.init)
-    return !service.tls.isEmpty && service.gateways.contains { $0 != GatewayName.mesh }
-      && parts.count == 4 && parts[0] == "outbound" && UInt16(parts[1]) != nil
-      && (parts[2].isEmpty || NameForm.isLabel(parts[2])) && NameForm.isHost(parts[3])
+    let routesTLSAtGateway: Bool = !service.tls.isEmpty && service.gateways.contains { $0 != GatewayName.mesh }
+    guard routesTLSAtGateway, parts.count == 4, parts[0] == "outbound" else { return false }
+    let (port, subset, serviceHost) = (parts[1], parts[2], parts[3])
+    return UInt16(port) != nil && (subset.isEmpty || NameForm.isLabel(subset)) && NameForm.isHost(serviceHost)
   }
 
   private static func checkHosts(_ service: VirtualService, into report: inout Report) {
     let path = FieldPath.spec / "hosts"
     let hosts = service.hosts.map { $0.lowercased() }
     // Different names without a wildcard never overlap.
-    let isPlain = Set(hosts).count == hosts.count && !hosts.contains { $0.hasPrefix("*") }
+    let cannotOverlap = Set(hosts).count == hosts.count && !hosts.contains { $0.hasPrefix("*") }
     for (index, host) in service.hosts.enumerated() where !report.isFull {
       if host == "*" && appliesToMesh(service) {
         report.error(path[index], "wildcard host * is not allowed for virtual services bound to the mesh gateway")
       } else if !isHost(host, of: service) && !AddressForm.isAddress(host) {
         report.error(path[index], "'\(host.prefix(80))' is not a host name")
       }
-      if isPlain { continue }
+      if cannotOverlap { continue }
       for (other, lowered) in zip(service.hosts[..<index], hosts) where HostName.overlap(hosts[index], lowered) {
         report.error(path[index], "duplicate hosts: '\(host.prefix(80))' overlaps '\(other.prefix(80))'")
       }
@@ -53,12 +54,12 @@ enum VirtualServiceRules {
   static func checkGateways(_ gateways: [String], at path: FieldPath, into report: inout Report) {
     for (index, gateway) in gateways.enumerated() {
       let parts = gateway.split(separator: "/", omittingEmptySubsequences: false).map(String.init)
-      let named = parts.count == 2 && (parts[0] == "." || NameForm.isLabel(parts[0])) && NameForm.isSubdomain(parts[1])
+      let hasNamespace = parts.count == 2 && (parts[0] == "." || NameForm.isLabel(parts[0])) && NameForm.isSubdomain(parts[1])
       if parts.count == 1 && NameForm.isSubdomain(gateway) {
         if gateway.utf8.contains(ASCII.dot) {
           report.warning(path[index], "a dotted gateway name is read as name.namespace", hint: "write namespace/name")
         }
-      } else if !named {
+      } else if !hasNamespace {
         report.error(path[index], "'\(gateway.prefix(80))' is not a gateway", hint: "write name, namespace/name or mesh")
       }
     }

@@ -6,6 +6,9 @@ import Primitives
 enum SyntaxAdvice {
   /// Replaces libyaml's error with advice, if a likely cause is found in the text.
   ///
+  /// A comment at the top is checked first. Then come the messages that identify a character, then C-style comments and
+  /// look-alikes in the lines that lead up to the error, and last the messages for which there is only general advice.
+  ///
   /// - Parameter first: the line on which the construct that libyaml was reading began.
   static func explain(_ error: YAMLError, since first: Int, in text: [UInt8]) -> YAMLError {
     // A leading non-YAML comment parses as a scalar up to the first ':', so the error may be reported far below it.
@@ -45,8 +48,8 @@ enum SyntaxAdvice {
 
   /// Returns advice for a ':' that starts a mapping where none is allowed.
   private static func colon(at position: SourcePosition, _ lines: [[Unicode.Scalar]]) -> YAMLError {
-    let own = String(String.UnicodeScalarView((lines.last ?? []).prefix(position.column - 1)))
-    if own.contains(": ") { return YAMLError(at: position, "a value with ': ' in it has to be put in quotes") }
+    let textBeforeColon = String(String.UnicodeScalarView((lines.last ?? []).prefix(position.column - 1)))
+    if textBeforeColon.contains(": ") { return YAMLError(at: position, "a value with ': ' in it has to be put in quotes") }
     let above = lines.dropLast().last ?? []
     if let colon = above.firstIndex(of: ":"), colon + 1 < above.count, above[colon + 1] != " ", above[colon + 1] != "/" {
       return YAMLError(at: SourcePosition(line: position.line - 1, column: colon + 1), "a space is missing after this ':'")

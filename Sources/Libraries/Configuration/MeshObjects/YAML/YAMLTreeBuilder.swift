@@ -153,6 +153,7 @@ struct YAMLTreeBuilder {
     try add(node, at: position)
   }
 
+  /// Makes `text` the pending key of the innermost mapping, and notes whether the mapping already has that key.
   private func key(_ text: String, at position: SourcePosition) {
     guard let top = stack.last else { return }
     let isAmongFirstKeys = top.entries.prefix(Self.fewKeys).contains { $0.key == text }
@@ -185,7 +186,7 @@ struct YAMLTreeBuilder {
   /// Entries with those of the mappings under `<<` added: own keys win, then the earlier mapping.
   private static func merged(_ entries: [YAMLEntry]) throws(YAMLError) -> [YAMLEntry] {
     var result = entries.filter { $0.key != mergeKey }
-    var known = Set(result.map(\.key))
+    var seenKeys = Set(result.map(\.key))
     for entry in entries where entry.key == mergeKey {
       let sources: [YAMLNode]
       if case .sequence(let items) = entry.value.value { sources = items } else { sources = [entry.value] }
@@ -193,12 +194,13 @@ struct YAMLTreeBuilder {
         guard case .mapping(let inner) = source.value else {
           throw YAMLError(at: entry.position, "'<<' merges mappings, not \(source.kind)")
         }
-        for item in inner where known.insert(item.key).inserted { result.append(item) }
+        for item in inner where seenKeys.insert(item.key).inserted { result.append(item) }
       }
     }
     return result
   }
 
+  /// Adds a finished node to the innermost collection, or makes it the root. A repeated key is noted, and its later value wins.
   private mutating func add(_ node: YAMLNode, height: Int = 0, at position: SourcePosition) throws(YAMLError) {
     guard let top = stack.last else {
       root = node
@@ -213,7 +215,8 @@ struct YAMLTreeBuilder {
     let entry = YAMLEntry(key: key.text, position: key.position, value: node)
     top.pendingKey = nil
     guard top.isKeyRepeated, let earlier = top.entries.firstIndex(where: { $0.key == key.text }) else {
-      return top.entries.append(entry)
+      top.entries.append(entry)
+      return
     }
     try repeatedKeys.note(entry, after: top.entries[earlier].value, below: stack.dropLast().map { $0.pendingKey?.text })
     top.entries[earlier] = entry

@@ -51,10 +51,15 @@ struct YAMLWriter {
 
   private mutating func enter(_ event: Event) {
     let isObject = event == .beginObject
-    guard let parent = levels.last else { return levels.append(Level(isObject: isObject, column: 0)) }
+    guard let parent = levels.last else {
+      levels.append(Level(isObject: isObject, column: 0))
+      return
+    }
     // The first key of an object in a list stands beside the dash.
     text.append(isObject && !parent.isObject ? Self.blank : Self.newline)
-    levels.append(Level(isObject: isObject, column: parent.column + (isObject || !parent.isObject ? 2 : 0)))
+    // The dashes of a list in an object stand in the column of its key. Everything else is indented.
+    let isListInObject: Bool = !isObject && parent.isObject
+    levels.append(Level(isObject: isObject, column: parent.column + (isListInObject ? 0 : 2)))
   }
 
   private mutating func key(_ name: String) {
@@ -96,6 +101,7 @@ struct YAMLWriter {
     return ordered
   }
 
+  /// Whether the text can be written without quotes, so that every YAML reader takes it for the same string.
   private static func isPlain(_ text: String) -> Bool {
     var previous: UInt8 = 0
     var mayBeNumber = true

@@ -9,7 +9,8 @@ final class ShadowedRoutes {
   private static let comparedMax: Int = 256
 
   private let targets: PolicyTargets
-  /// The routes indexed by match. Here and in the indexes below, each list is ordered oldest first.
+  /// The routes of the Gateway API by parent and match, and the VirtualServices by Gateway and host.
+  /// Each list is ordered oldest first.
   private lazy var byMatch: [Place: [StoredObject]] = index([.httpRoute, .grpcRoute]) { places(of: $0) }
   private lazy var byHost: [String: [StoredObject]] = index([.virtualService]) { hosts(of: $0) }
 
@@ -26,23 +27,28 @@ final class ShadowedRoutes {
   ///   - rule: the name of the protected rule, or nil if all rules are protected.
   ///   - guarded: the routes that the same access control protects. They do not count as shadowing.
   func gap(of owner: ObjectKey, on key: ObjectKey, rule: String? = nil, guarded: Set<ObjectKey>, code: String) -> GuardGap? {
-    guard let own = targets.stored(key) else { return nil }
-    func rivals(_ all: [StoredObject]?) -> [StoredObject] {
-      (all ?? []).filter { StoredObject.isOlder($0, own) && !guarded.contains($0.key) }
+    guard let protectedRoute = targets.stored(key) else { return nil }
+    func olderUnguarded(_ all: [StoredObject]?) -> [StoredObject] {
+      (all ?? []).filter { StoredObject.isOlder($0, protectedRoute) && !guarded.contains($0.key) }
     }
     let winner: StoredObject?
     if key.kind == .virtualService {
-      winner = hosts(of: own).flatMap { rivals(byHost[$0]) }.first { Self.takesRequests($0, of: own) }
+      winner = hosts(of: protectedRoute).flatMap { olderUnguarded(byHost[$0]) }.first {
+        Self.takesRequests($0, of: protectedRoute)
+      }
     } else {
       var seen: Set<ObjectKey> = []
-      let candidates: [StoredObject] = places(of: own, rule: rule).flatMap { rivals(byMatch[$0]) }
-      winner = candidates.filter { seen.insert($0.key).inserted }.prefix(Self.rivalsMax).first { sharesHost($0, with: own) }
+      let candidates: [StoredObject] = places(of: protectedRoute, rule: rule).flatMap { olderUnguarded(byMatch[$0]) }
+      winner = candidates.filter { seen.insert($0.key).inserted }.prefix(Self.rivalsMax).first {
+        sharesHost($0, with: protectedRoute)
+      }
     }
     guard let winner else { return nil }
-    let isVisible: Bool = winner.key.namespace == key.namespace || !targets.settings.teams.contains(key.namespace)
+    // A team must not learn the names of routes in other namespaces.
+    let mayNameWinner: Bool = winner.key.namespace == key.namespace || !targets.settings.teams.contains(key.namespace)
     return GuardGap(
       .unattached, of: owner, code: code, at: .spec,
-      "\(isVisible ? "the older \(winner.key)" : "an older route") takes requests that the \(key) matches, so this access control does not check them",
+      "\(mayNameWinner ? "the older \(winner.key)" : "an older route") takes requests that the \(key) matches, so this access control does not check them",
       hint: "protect that route too, or remove its rule")
   }
 
@@ -66,29 +72,31 @@ final class ShadowedRoutes {
     }
   }
 
-  private func sharesHost(_ rival: StoredObject, with own: StoredObject) -> Bool {
-    let names: [String] = hostnames(of: own)
-    let others: [String] = hostnames(of: rival)
+  /// Whether both routes are attached to the same listener under the same host name.
+  private func sharesHost(_ rival: StoredObject, with protectedRoute: StoredObject) -> Bool {
+    let names: [String] = hostnames(of: protectedRoute)
+    let rivalNames: [String] = hostnames(of: rival)
     let mayOverlap =
-      names.isEmpty || others.isEmpty || names.contains { name in others.contains { HostName.overlap(name, $0) } }
+      names.isEmpty || rivalNames.isEmpty || names.contains { name in rivalNames.contains { HostName.overlap(name, $0) } }
     guard mayOverlap else { return false }
-    let parents: [ObjectKey] = (GatewayAPI.Topology.route(own)?.common.parents ?? []).compactMap {
-      $0.key(from: own.key.namespace)
+    let parents: [ObjectKey] = (GatewayAPI.Topology.route(protectedRoute)?.common.parents ?? []).compactMap {
+      $0.key(from: protectedRoute.key.namespace)
     }
-    let topology: GatewayAPI.Topology = targets.topology(of: parents + [rival.key, own.key])
-    func attached(_ key: ObjectKey) -> Set<String> {
+    let topology: GatewayAPI.Topology = targets.topology(of: parents + [rival.key, protectedRoute.key])
+    func listenerHosts(of key: ObjectKey) -> Set<String> {
       Set(
-        topology.attachments.filter { topology.routes[$0.route].key == key }.flatMap { at in
-          at.hostnames.map { "\(at.listener) \($0)" }
+        topology.attachments.filter { topology.routes[$0.route].key == key }.flatMap { attachment in
+          attachment.hostnames.map { "\(attachment.listener) \($0)" }
         })
     }
-    return !attached(rival.key).isDisjoint(with: attached(own.key))
+    return !listenerHosts(of: rival.key).isDisjoint(with: listenerHosts(of: protectedRoute.key))
   }
 
   private func hostnames(of stored: StoredObject) -> [String] { GatewayAPI.Topology.route(stored)?.common.hostnames ?? [] }
 
   // MARK: Istio, where the older VirtualService's routes come first, except its catch-all routes
 
+  /// Returns a key `GATEWAY HOST` for each pair of Gateway and host that a VirtualService serves.
   private func hosts(of stored: StoredObject) -> [String] {
     guard case .virtualService(let service) = stored.object.spec else { return [] }
     return GatewayName.resolve(service.gateways, namespace: stored.key.namespace).filter { $0 != GatewayName.mesh }
@@ -110,11 +118,13 @@ final class ShadowedRoutes {
     }
   }
 
-  private static func takesRequests(_ rival: StoredObject, of own: StoredObject) -> Bool {
-    let taken: [String] = Array(prefixes(of: rival, unconditional: true).prefix(comparedMax))
-    let everything = prefixes(of: own, unconditional: true).contains("/")
-    let paths = prefixes(of: own, unconditional: false)
-    if everything && taken.contains("/") { return true }
-    return paths.prefix(comparedMax).contains { path in taken.contains { $0 != "/" && path.hasPrefix($0) } }
+  /// Whether a prefix of the older `rival` covers a path of the protected route. The rival's catch-all rule comes after all
+  /// specific rules, so it takes requests only from another catch-all rule.
+  private static func takesRequests(_ rival: StoredObject, of protectedRoute: StoredObject) -> Bool {
+    let rivalPrefixes: [String] = Array(prefixes(of: rival, unconditional: true).prefix(comparedMax))
+    let protectsCatchAll = prefixes(of: protectedRoute, unconditional: true).contains("/")
+    let protectedPaths = prefixes(of: protectedRoute, unconditional: false)
+    if protectsCatchAll && rivalPrefixes.contains("/") { return true }
+    return protectedPaths.prefix(comparedMax).contains { path in rivalPrefixes.contains { $0 != "/" && path.hasPrefix($0) } }
   }
 }

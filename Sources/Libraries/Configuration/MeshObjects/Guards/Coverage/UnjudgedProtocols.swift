@@ -3,7 +3,7 @@ import SnapshotModel
 
 /// Finds the non-HTTP ports among those selected by an access control that can evaluate only HTTP requests.
 struct UnjudgedProtocols {
-  /// What happens to the non-HTTP connections and datagrams on one port.
+  /// What happens to the non-HTTP connections and datagrams on one port. If rules disagree, the later case wins.
   private enum Fate: Comparable {
     case unselected
     /// Non-HTTP traffic passes unchecked, but the access control only targets certain requests, such as those for a path.
@@ -24,7 +24,7 @@ struct UnjudgedProtocols {
   /// Returns nil for an access control that also checks TCP connections, or that checks nothing.
   init?(_ object: MeshObject, _ targets: PolicyTargets) {
     self.object = object
-    let elsewhere: String =
+    let policyRemedy: String =
       "protect such ports with an ALLOW or DENY policy, and then add the annotation \(UnenforcedGuard.waiver): \"true\""
     switch object.spec {
     case .authorizationPolicy(let policy):
@@ -35,7 +35,7 @@ struct UnjudgedProtocols {
     case .requestAuthentication(let policy):
       let isRequired: Bool = policy.rules.contains(where: \.isRequired)
       subject = "a RequestAuthentication"
-      remedy = elsewhere
+      remedy = policyRemedy
       fate = { port in
         if isRequired { return port.isOpaque ? .unjudged : .beside }
         return port.isOpaque ? .beside : .unselected
@@ -43,20 +43,21 @@ struct UnjudgedProtocols {
     case .proxyExtension(let plugin):
       guard !plugin.binding.filter.isNetwork, [.authentication, .authorization].contains(plugin.phase) else { return nil }
       subject = "the plug-in"
-      remedy = "give match the ports that it is for, or \(elsewhere)"
+      remedy = "give match the ports that it is for, or \(policyRemedy)"
       fate = { Self.fate(of: $0, under: plugin.binding.matches) }
       if plugin.binding.matches.allSatisfy({ $0.side == .server }) { inboundMatches = plugin.binding.matches }
     case .envoyFilter(let filter):
       let matches: [FilterBinding.Match] = filter.patches.compactMap(\.guardedTraffic)
       if matches.isEmpty { return nil }
       subject = "its HTTP filter"
-      remedy = "give match the port that it is for, or \(elsewhere)"
+      remedy = "give match the port that it is for, or \(policyRemedy)"
       fate = { Self.fate(of: $0, under: matches) }
       if matches.allSatisfy({ $0.side != nil }) { inboundMatches = matches }
     default: return nil
     }
   }
 
+  /// The fate under one rule of a CUSTOM policy whose authorizer speaks HTTP.
   private static func fate(of port: GuardedPort, under rule: AuthorizationPolicy.Rule, _ target: PolicyTarget) -> Fate {
     guard rule.selects(port: port.number) else { return .unselected }
     if rule.isForWholePorts { return .closed }
@@ -69,9 +70,13 @@ struct UnjudgedProtocols {
     (matches.isEmpty || matches.contains(where: port.fits)) && port.isOpaque ? .unjudged : .unselected
   }
 
+  private func inboundMatchesFitAny(of ports: [GuardedPort]) -> Bool {
+    ports.contains { port in inboundMatches.contains(where: port.fits) }
+  }
+
+  /// Reports the selected ports on which non-HTTP traffic is closed or passes unchecked, or that a filter fits no port at all.
   func gaps(at ports: [GuardedPort]) -> [GuardGap] {
-    if !inboundMatches.isEmpty, let all = Self.words(ports), !ports.contains(where: { inboundMatches.contains(where: $0.fits) })
-    {
+    if !inboundMatches.isEmpty, let all = Self.words(ports), !inboundMatchesFitAny(of: ports) {
       return [
         GuardGap(
           .unattached, of: object.key, code: Code.noMatchingWorkloads, at: .spec,
@@ -79,8 +84,9 @@ struct UnjudgedProtocols {
           hint: "write the port that the workload listens on, and its context")
       ]
     }
-    let others: [Fate: [GuardedPort]] = Dictionary(grouping: ports.filter { $0.traffic != .requests }, by: fate)
-    func found(_ fate: Fate, opaque: Bool) -> String? { Self.words(others[fate]?.filter { $0.isOpaque == opaque } ?? []) }
+    let portsByFate: [Fate: [GuardedPort]] = Dictionary(grouping: ports.filter { $0.traffic != .requests }, by: fate)
+    /// Lists the ports with a fate: either those that never carry HTTP (`opaque`), or those whose protocol is undeclared.
+    func found(_ fate: Fate, opaque: Bool) -> String? { Self.words(portsByFate[fate]?.filter { $0.isOpaque == opaque } ?? []) }
     var gaps: [GuardGap] = []
     func add(_ effect: GuardGap.Effect, _ reason: String, hint: String?, _ severity: Finding.Severity = .warning) {
       gaps.append(
@@ -108,6 +114,7 @@ struct UnjudgedProtocols {
     return gaps
   }
 
+  /// Lists the ports for a message; nil if there are none.
   private static func words(_ ports: [GuardedPort]) -> String? {
     let all: [String] = ports.map(\.words).removingRepeats()
     return all.isEmpty ? nil : all.listed(atMost: ConfigLimits.namedPortsMax)
@@ -117,7 +124,8 @@ struct UnjudgedProtocols {
 extension GuardedPort {
   /// Gateways count as clients when matching a filter's traffic direction.
   fileprivate func fits(_ match: FilterBinding.Match) -> Bool {
-    (match.side == nil || (match.side == .client) == isOfGateway) && (match.ports.isEmpty || match.ports.contains(number))
+    let fitsSide: Bool = match.side == nil || (match.side == .client) == isOfGateway
+    return fitsSide && (match.ports.isEmpty || match.ports.contains(number))
   }
 }
 
@@ -129,10 +137,10 @@ extension ConfigLimits {
 extension EnvoyFilter.Patch {
   /// The traffic matched by a patch that inserts an authorizer, or code that identifies itself as one.
   fileprivate var guardedTraffic: FilterBinding.Match? {
-    guard applyTo == .httpFilter, addsFilter, !isDisabled, proxy?.mismatch == nil,
-      [.any, .inbound, .gateway].contains(match.context),
-      effects[InsertedAuthorizer.self] != nil || [.authentication, .authorization].contains(filterClass)
-    else { return nil }
+    let addsActiveFilter: Bool = applyTo == .httpFilter && addsFilter && !isDisabled && proxy?.mismatch == nil
+    guard addsActiveFilter, [.any, .inbound, .gateway].contains(match.context) else { return nil }
+    let checksAccess: Bool = effects[InsertedAuthorizer.self] != nil || [.authentication, .authorization].contains(filterClass)
+    guard checksAccess else { return nil }
     let side: FilterBinding.Side? =
       switch match.context {
       case .any: nil

@@ -25,10 +25,10 @@ package enum Delegation {
   private static func merge(
     _ root: VirtualService.Headers.Operations, _ delegate: VirtualService.Headers.Operations
   ) -> VirtualService.Headers.Operations {
-    let removed = delegate.remove.isEmpty ? [] : Set(root.remove)
+    let removedByRoot = delegate.remove.isEmpty ? [] : Set(root.remove)
     return VirtualService.Headers.Operations(
       set: root.set.merging(delegate.set) { $1 }, add: root.add.merging(delegate.add) { $1 },
-      remove: root.remove + delegate.remove.filter { !removed.contains($0) })
+      remove: root.remove + delegate.remove.filter { !removedByRoot.contains($0) })
   }
 
   /// Merges each delegate match with a root match that covers it. Returns nil if a delegate match is not covered.
@@ -45,6 +45,7 @@ package enum Delegation {
     return merged
   }
 
+  /// Returns the match that requires the conditions of both, or nil if a condition of `inner` does not lie within the root's.
   private static func join(_ root: VirtualService.HTTPMatch, _ inner: VirtualService.HTTPMatch) -> VirtualService.HTTPMatch? {
     guard root.ignoreURICase == inner.ignoreURICase || root.uri == nil || inner.uri == nil else { return nil }
     guard let uri = narrower(root.uri, inner.uri), let scheme = narrower(root.scheme, inner.scheme),
@@ -71,6 +72,7 @@ package enum Delegation {
       sourceNamespace: sourceNamespace, gateways: gateways)
   }
 
+  /// The condition that results from two compatible ones. `value` is nil if neither match has a condition on the field.
   private struct Narrowed {
     let value: VirtualService.TextMatch?
   }

@@ -82,10 +82,10 @@ extension DestinationRule.LoadBalancer: FieldDecodable {
     consistentHash = fields.object("consistentHash")
     locality = fields.object("localityLbSetting")
     let warmupBlock: Warmup? = fields.object("warmup")
-    let older = fields.duration("warmupDurationSecs")
-    warmup = warmupBlock?.policy ?? older.map { LoadBalancerPolicy.Warmup(duration: $0) }
-    if older != nil { fields.report.deprecated(fields.path / "warmupDurationSecs", use: "warmup.duration") }
-    if older != nil && warmupBlock != nil {
+    let deprecatedValue = fields.duration("warmupDurationSecs")
+    warmup = warmupBlock?.policy ?? deprecatedValue.map { LoadBalancerPolicy.Warmup(duration: $0) }
+    if deprecatedValue != nil { fields.report.deprecated(fields.path / "warmupDurationSecs", use: "warmup.duration") }
+    if deprecatedValue != nil && warmupBlock != nil {
       fields.error("warmupDurationSecs", "warmup and warmupDurationSecs exclude each other")
     }
     let choices = [simple != nil, consistentHash != nil, fields.has("backendUtilization")]
@@ -142,10 +142,12 @@ extension DestinationRule.ConsistentHash: FieldDecodable {
     let query = fields.string("httpQueryParameterName")
     let ring: Ring? = fields.object("ringHash")
     let maglev: Int? = fields.object("maglev", Self.maglevSize)
-    let older = fields.int("minimumRingSize", in: 0...8_388_608)
-    table = maglev.map { .maglev(size: $0) } ?? .ring(minimumSize: max(1, ring?.minimumRingSize ?? older ?? 1024))
-    if older != nil { fields.report.deprecated(fields.path / "minimumRingSize", use: "ringHash.minimumRingSize") }
-    if older != nil && ring != nil { fields.error("minimumRingSize", "minimumRingSize and ringHash exclude each other") }
+    let deprecatedValue = fields.int("minimumRingSize", in: 0...8_388_608)
+    table = maglev.map { .maglev(size: $0) } ?? .ring(minimumSize: max(1, ring?.minimumRingSize ?? deprecatedValue ?? 1024))
+    if deprecatedValue != nil { fields.report.deprecated(fields.path / "minimumRingSize", use: "ringHash.minimumRingSize") }
+    if deprecatedValue != nil && ring != nil {
+      fields.error("minimumRingSize", "minimumRingSize and ringHash exclude each other")
+    }
     if ring != nil && maglev != nil { fields.error("maglev", "ringHash and maglev exclude each other") }
     let written = [header != nil, cookie != nil, sourceAddress, query != nil].count { $0 }
     if written > 1 { fields.error("", "more than one hash key") }
@@ -298,8 +300,9 @@ extension DestinationRule.ConnectionPool: FieldDecodable {
 
   private static func readPings(_ fields: inout Fields) -> HTTP2KeepAlive? {
     for name in ["interval", "timeout"] where !fields.has(name) { fields.error(name, "required") }
-    let written = (fields.duration("interval"), fields.duration("timeout"))
-    guard let interval = written.0, let timeout = written.1 else { return nil }
+    let interval = fields.duration("interval")
+    let timeout = fields.duration("timeout")
+    guard let interval, let timeout else { return nil }
     return HTTP2KeepAlive(interval: interval, timeout: timeout)
   }
 }

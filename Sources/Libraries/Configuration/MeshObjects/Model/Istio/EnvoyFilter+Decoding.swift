@@ -61,19 +61,13 @@ extension EnvoyFilter.Patch: FieldDecodable {
     }
   }
 
+  /// Reads the patch's value into `name`, `words`, `isDisabled` and `effects`, and reports the fields that are not translated.
   private mutating func translate(_ entries: [YAMLEntry], at path: FieldPath, into report: inout Report) {
     var value = Fields(entries, path: path, report: report)
     name = value.string("name") ?? ""
     if applyTo == .httpFilter || applyTo == .extensionConfig { name = EnvoyFilterName.current(name) }
-    let config = DocumentTree(entries.first { ["typed_config", "typedConfig"].contains($0.key) }?.value)
-    let inner = config["value"].exists ? config["value"] : config
-    let package = config.exists || applyTo == .httpFilter ? [EnvoyFilterName.package(named: name, config: config)] : []
-    let action = DocumentTree(entries.first { $0.key == "route" }?.value)
-    let keys = inner.entries.map(\.key) + action.entries.map(\.key) + entries.map(\.key)
-    words =
-      (name.hasPrefix("istio.") ? [String(name.dropFirst(6))] : []) + package
-      + keys.filter { !["@type", "name", "route", "typed_config", "typedConfig"].contains($0) }
-    let before = value.report.findings.count
+    words = adviceKeywords(in: entries)
+    let findingsBefore = value.report.findings.count
     if addsFilter { isDisabled = value.envoyBool("disabled") ?? false }
     effects = PatchTranslation.effects(of: self, &value)
     if !effects.isEmpty { value.reportUntranslated() }
@@ -81,10 +75,22 @@ extension EnvoyFilter.Patch: FieldDecodable {
       value.report.notEnforced(path.enclosing / "operation", "the lists of routes are added to, as with MERGE")
     }
     // Tolerate errors in stored patches, because earlier releases accepted fields that they did not parse.
-    if value.report.forgiveStored(from: before) { effects = PatchEffects() }
+    if value.report.forgiveStored(from: findingsBefore) { effects = PatchEffects() }
     report = value.report
   }
 
+  /// The words under which `NativeAdvice` may know the patch: the name of an Istio filter, the package of an Envoy filter, and
+  /// the field names of the filter's settings, of the route action and of the value itself.
+  private func adviceKeywords(in entries: [YAMLEntry]) -> [String] {
+    let config = DocumentTree(entries.first { ["typed_config", "typedConfig"].contains($0.key) }?.value)
+    let settings = config["value"].exists ? config["value"] : config
+    let istioName: [String] = name.hasPrefix("istio.") ? [String(name.dropFirst("istio.".count))] : []
+    let package: [String] =
+      config.exists || applyTo == .httpFilter ? [EnvoyFilterName.package(named: name, config: config)] : []
+    let routeAction = DocumentTree(entries.first { $0.key == "route" }?.value)
+    let keys: [String] = settings.entries.map(\.key) + routeAction.entries.map(\.key) + entries.map(\.key)
+    return istioName + package + keys.filter { !["@type", "name", "route", "typed_config", "typedConfig"].contains($0) }
+  }
   private struct Change: FieldDecodable {
     let operation: EnvoyFilter.Operation
     let filterClass: EnvoyFilter.FilterClass

@@ -61,18 +61,25 @@ public struct EnvoyFilter: Hashable, Sendable {
     /// The keywords for looking up `NativeAdvice`: the filter's package and the field names in the patch's value.
     var words: [String] = []
 
+    /// Whether the patch brings a whole HTTP filter, or the definition of one, rather than changing or removing a filter.
     var addsFilter: Bool { [.httpFilter, .extensionConfig].contains(applyTo) && operation != .remove && !operation.merges }
+
+    /// Whether the patch carries settings for routes, at any `level`.
     var setsUpRoutes: Bool { level != nil }
 
     var insertsRoute: Bool { applyTo == .httpRoute && [.add, .insertFirst, .insertBefore, .insertAfter].contains(operation) }
 
-    /// Set for a patch that merges settings into routes, or inserts a route with its settings.
+    /// Whether the patch's settings are for a route, a virtual host or a whole route configuration. It is nil unless the patch
+    /// merges settings into one of these, or inserts a route with its settings.
     public var level: RoutePatch.Level? {
       guard operation.merges || insertsRoute else { return nil }
       return [.httpRoute: .route, .virtualHost: .virtualHost, .routeConfiguration: .configuration][applyTo]
     }
 
-    /// Where the patch changes the HTTP filter chain. Istio would put a last filter after the router, where none is allowed.
+    /// Where the patch changes the HTTP filter chain; nil if it does not add, replace or remove an HTTP filter.
+    ///
+    /// `subFilter` names the filter that the operation refers to. Without it, an insertion goes to the start or the end of the
+    /// chain. `.last` still lies before the router: Istio would put such a filter after the router, where none is allowed.
     public var placement: FilterPatch.Placement? {
       guard applyTo == .httpFilter else { return nil }
       return switch operation {
@@ -89,6 +96,7 @@ public struct EnvoyFilter: Hashable, Sendable {
 
   /// The authorization and rate limit services that this EnvoyFilter refers to.
   var askedServices: [CalledService] {
+    // Patches may refer to each other's clusters. All come from this one object, so any common namespace will do.
     let placed = patches.map { PatchDefinitions.Placed($0, of: "") }
     let definitions = PatchDefinitions(placed, rootNamespace: "")
     return placed.compactMap { definitions.effects(of: $0).askedService }

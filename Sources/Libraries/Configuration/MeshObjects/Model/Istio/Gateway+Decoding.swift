@@ -144,30 +144,35 @@ extension Gateway.TLS: FieldDecodable {
       privateKey = nil
       fields.report.deprecated(fields.path / "privateKey", use: "credentialName alone")
     }
-    let files = serverCertificate != nil || privateKey != nil
-    let sources = [credentialName != nil, !credentialNames.isEmpty, !certificates.isEmpty, files].count { $0 }
+    checkCertificates(&fields)
+  }
+
+  /// Checks that the certificates come from exactly one source if the mode needs them, and warns of settings without effect.
+  private func checkCertificates(_ fields: inout Fields) {
+    let hasFiles = serverCertificate != nil || privateKey != nil
+    let sourceCount = [credentialName != nil, !credentialNames.isEmpty, !certificates.isEmpty, hasFiles].count { $0 }
     for (name, isEmpty) in [("credentialNames", credentialNames.isEmpty), ("tlsCertificates", certificates.isEmpty)]
     where isEmpty && fields.has(name) { fields.error(name, "must have an item: leave it out otherwise") }
     if credentialNames.count > 2 { fields.error("credentialNames", "at most 2") }
     if certificates.count > 2 { fields.error("tlsCertificates", "at most 2") }
     switch mode {
     case .istioMutual:
-      if sources > 0 || caCertificates != nil {
+      if sourceCount > 0 || caCertificates != nil {
         fields.error("mode", "ISTIO_MUTUAL uses the workload's identity; certificate fields are not allowed with it")
       }
     case .simple, .mutual, .optionalMutual:
-      if sources > 1 { fields.error("", "more than one source of certificates") }
-      let lacksFile = files && (serverCertificate == nil || privateKey == nil)
-      if sources == 0 || lacksFile {
+      if sourceCount > 1 { fields.error("", "more than one source of certificates") }
+      let lacksFile = hasFiles && (serverCertificate == nil || privateKey == nil)
+      if sourceCount == 0 || lacksFile {
         fields.error(
           serverCertificate == nil ? "serverCertificate" : "privateKey", "required for mode \(mode.rawValue)",
           hint: "write serverCertificate and privateKey, or credentialName")
       }
-      let byName = credentialName != nil || !credentialNames.isEmpty
-      if mode != .simple && !byName && caCertificates == nil && caCredentialName == nil {
+      let usesSecret = credentialName != nil || !credentialNames.isEmpty
+      if mode != .simple && !usesSecret && caCertificates == nil && caCredentialName == nil {
         fields.error("caCertificates", "required for mode \(mode.rawValue)")
       }
-      if revocations != nil && (mode == .simple || byName) {
+      if revocations != nil && (mode == .simple || usesSecret) {
         fields.error("caCrl", "not allowed with SIMPLE or credentialName")
       }
     case .passthrough where fields.path.description.hasPrefix("spec.ingress"):
@@ -177,7 +182,7 @@ extension Gateway.TLS: FieldDecodable {
           fields.path, "clients are asked for no certificate, so none is checked", hint: "write mode: MUTUAL")
       }
     case .passthrough, .autoPassthrough:
-      if sources > 0 || caCertificates != nil || revocations != nil {
+      if sourceCount > 0 || caCertificates != nil || revocations != nil {
         fields.report.warning(fields.path, "mode \(mode.rawValue) uses no certificates: they are ignored")
       }
     }

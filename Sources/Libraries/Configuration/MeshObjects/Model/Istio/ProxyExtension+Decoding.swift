@@ -131,6 +131,8 @@ private struct WasmModule: FieldDecodable {
     return text
   }
 
+  /// Whether the module may change under its URL, and is therefore fetched anew. A digest pins it. Without a policy, the rule
+  /// is that of Kubernetes: an image is pulled again if its tag is `latest` or missing.
   private static func pullsAlways(_ source: ModuleSource, _ policy: PullPolicy?) -> Bool {
     if source.sha256 != nil || source.url.contains("@sha256:") { return false }
     if source.scheme == "file" || policy == .always { return true }

@@ -100,10 +100,9 @@ extension Sidecar.Host {
     if isExcluded { namespace = namespace == "~" ? "*" : String(namespace.dropFirst()) }
     guard ["*", ".", "~"].contains(namespace) || NameForm.isLabel(namespace) else { return nil }
     let name = parts[1]
-    guard name == "*" || name.utf8.contains(ASCII.dot), !name.hasPrefix("*") || name == "*" || name.hasPrefix("*.") else {
-      return nil
-    }
-    guard NameForm.isWildcardHost(name) else { return nil }
+    let isQualified: Bool = name.utf8.contains(ASCII.dot)
+    let hasPartialWildcard: Bool = name.hasPrefix("*") && !name.hasPrefix("*.")
+    guard name == "*" || (isQualified && !hasPartialWildcard), NameForm.isWildcardHost(name) else { return nil }
     self.namespace = namespace
     self.name = name.lowercased()
   }

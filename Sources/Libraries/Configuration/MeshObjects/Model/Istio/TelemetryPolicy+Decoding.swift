@@ -95,9 +95,10 @@ extension TelemetryPolicy.Override: FieldDecodable {
   init(_ fields: inout Fields) {
     let match: Match? = fields.object("match")
     let custom = match?.customMetric
-    let named = custom.flatMap(StandardMetric.init(exposed:))
-    metric = match?.metric?.one ?? named
-    customMetric = named == nil ? custom : nil
+    // A `customMetric` that has the exposed name of a standard metric means that metric.
+    let standard = custom.flatMap(StandardMetric.init(exposed:))
+    metric = match?.metric?.one ?? standard
+    customMetric = standard == nil ? custom : nil
     if let customMetric, !customMetric.isEmpty {
       fields.report.notEnforced(
         fields.path / "match" / "customMetric", "'\(customMetric.prefix(80))' is none of the metrics here")
@@ -182,7 +183,10 @@ extension Fields {
   /// warnings.
   mutating func expression(_ name: String, of use: ExpressionUse = .patch) -> AttributeExpression? {
     guard let text = text(name) else { return nil }
-    for call in text.split(separator: "matches").dropFirst() where !admitPattern(name, String(call)) { return nil }
+    // Parsing compiles the regular expression of each `matches` call, so first check the text after each against the limits.
+    for call in text.split(separator: "matches").dropFirst() {
+      guard admitPattern(name, String(call)) else { return nil }
+    }
     do throws(AttributeExpressionError) {
       let expression = try AttributeExpression(parsing: text, allowsUnknown: true)
       for unknown in expression.unknownAttributes.prefix(3) {

@@ -66,10 +66,13 @@ public enum Visibility {
     fileprivate let isRoot: Bool
     fileprivate var isClientsOwn: Bool = false
 
+    /// Whether a DestinationRule of this namespace, with this `exportTo` and selector, applies to the client with `labels`.
     package func admits(exportTo: Set<String>, selector: [String: String]?, labels: [String: String]) -> Bool {
       if let selector { return namespace == client && Labels.match(selector, labels) }
-      // For a client in the root namespace, mesh-wide rules rank below the rules in the service's namespace.
-      return isClientsOwn ? !isRoot || exportTo == [client] : Visibility.allows(exportTo, client)
+      guard isClientsOwn else { return Visibility.allows(exportTo, client) }
+      // For a client in the root namespace, mesh-wide rules rank below the rules in the service's namespace. So only the
+      // rules that are private to the root namespace count as the client's own.
+      return !isRoot || exportTo == [client]
     }
   }
 

@@ -35,6 +35,7 @@ package struct IngressRules {
 
   /// Returns the Ingress that a Gateway was generated from, or the Gateway itself if it was not generated.
   package static func origin(of gateway: ObjectKey) -> ObjectKey {
+    // A generated Gateway is named `NAMESPACE_INGRESS`.
     let parts = gateway.name.split(separator: "_").map(String.init)
     return parts.count == 2 ? ObjectKey(kind: .ingress, namespace: parts[0], name: parts[1]) : gateway
   }
@@ -43,28 +44,28 @@ package struct IngressRules {
   package var objects: [StoredObject] {
     var result: [StoredObject] = []
     var hosts: [String] = []
-    var found: [String: (first: StoredObject, gateways: [String], routes: [Route])] = [:]
+    var byHost: [String: (first: StoredObject, gateways: [String], routes: [Route])] = [:]
     for stored in ingresses {
       guard case .ingress(let ingress) = stored.object.spec, isServed(ingress) else { continue }
       let key = ObjectKey(
         kind: .gateway, namespace: rootNamespace, name: Self.name(stored.key.namespace, stored.key.name))
-      result.append(made(key, .gateway(gateway(ingress, namespace: stored.key.namespace)), created: stored.created))
+      result.append(generated(key, .gateway(gateway(ingress, namespace: stored.key.namespace)), created: stored.created))
       for (host, routes) in self.routes(ingress, namespace: stored.key.namespace) {
-        if found[host] == nil { hosts.append(host) }
-        found[host, default: (stored, [], [])].gateways.append("\(key.namespace)/\(key.name)")
-        found[host]?.routes += routes
+        if byHost[host] == nil { hosts.append(host) }
+        byHost[host, default: (stored, [], [])].gateways.append("\(key.namespace)/\(key.name)")
+        byHost[host]?.routes += routes
       }
     }
     let oldest = ingresses.map(\.created).min() ?? 0
     for (index, host) in hosts.enumerated() {
-      guard let entry = found[host] else { continue }
+      guard let entry = byHost[host] else { continue }
       // The sort is stable, so among equal routes the oldest Ingress's comes first.
       let sorted = entry.routes.sorted { $0.comesBefore($1) }
       let key = ObjectKey(
         kind: .virtualService, namespace: entry.first.key.namespace, name: Self.name(entry.first.key.name, "\(index)"))
       let service = VirtualService(
         hosts: [host], gateways: entry.gateways, http: sorted.map(\.rule), tls: [], tcp: [], exportTo: [])
-      result.append(made(key, .virtualService(service), created: oldest))
+      result.append(generated(key, .virtualService(service), created: oldest))
     }
     return result
   }
@@ -76,7 +77,7 @@ package struct IngressRules {
     return classes[name].map { $0.controller == Ingress.istioController } ?? (name == Ingress.istioClass)
   }
 
-  private func made(_ key: ObjectKey, _ spec: MeshObject.Spec, created: UInt64) -> StoredObject {
+  private func generated(_ key: ObjectKey, _ spec: MeshObject.Spec, created: UInt64) -> StoredObject {
     let meta = ObjectMeta(name: key.name, namespace: key.namespace, labels: [:], annotations: [:])
     return StoredObject(MeshObject(key: key, meta: meta, spec: spec, canonical: []), created: created)
   }
@@ -120,6 +121,7 @@ package struct IngressRules {
       return (rule.host.isEmpty ? "*" : rule.host, routes)
     }
     if let backend = ingress.defaultBackend.flatMap({ destination($0, namespace) }) {
+      // The length -1 sorts the default backend after every path, even an empty one.
       result.append(("*", [Route(rule: Self.rule([], to: backend), length: -1, isExact: false)]))
     }
     return result.filter { !$0.1.isEmpty }

@@ -17,6 +17,7 @@ enum AccessLogPatch {
     let kind = (EnvoyFilterName.type(of: fields.tree(field)) ?? fields.tree("name").text ?? "").lowercased()
     fields.ignore("name")
     let condition = fields.message("filter", ResponseCondition.read)
+    // A log whose `filter` is not translated would record too much, so it is not written at all.
     guard let output = ["stdout", "stderr", "file"].first(where: kind.contains), condition != nil || !fields.has("filter")
     else {
       fields.report.notEnforced(fields.path, "this log is not written; write accessLogging of a Telemetry instead")

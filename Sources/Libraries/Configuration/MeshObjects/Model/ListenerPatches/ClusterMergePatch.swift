@@ -14,12 +14,12 @@ private struct ClusterMergePatch {
     let algorithms: [String: LoadBalancerPolicy.Algorithm] = [
       "ROUND_ROBIN": .roundRobin, "LEAST_REQUEST": .leastRequest, "RANDOM": .random,
     ]
+    // `has` marks the field as read. Any other algorithm stays unread, and is therefore reported as not translated.
     if let algorithm = fields.peek("lb_policy").text.flatMap({ algorithms[$0] }), fields.has(fields.spelling("lb_policy")) {
       add(.algorithm(algorithm))
     }
-    if EnvoyFilterName.type(of: fields.peek("transport_socket")[snake: "typed_config"])?.hasSuffix(
-      "ProxyProtocolUpstreamTransport") == true
-    {
+    let socketType = EnvoyFilterName.type(of: fields.peek("transport_socket")[snake: "typed_config"])
+    if socketType?.hasSuffix("ProxyProtocolUpstreamTransport") == true {
       add(fields.message("transport_socket", Self.proxyProtocol).map { .proxyProtocol($0) })
     }
     settings += fields.message("circuit_breakers") { $0.messages("thresholds", Self.thresholds).first } ?? []
@@ -31,6 +31,7 @@ private struct ClusterMergePatch {
 
   private mutating func add(_ setting: ClusterSetting?) { if let setting { settings.append(setting) } }
 
+  /// Reads `HttpProtocolOptions` into `settings`. The result is always nil: `typedConfig` merely needs one.
   private mutating func readOptions(_ fields: inout Fields) -> Bool? {
     readCommon(&fields)
     _ = fields.message("explicit_http_config") { readProtocols(&$0, choosesHTTP2: true) }
@@ -40,6 +41,10 @@ private struct ClusterMergePatch {
     return nil
   }
 
+  /// Reads the options of HTTP/1 and HTTP/2 into `settings`. Always returns true, so that a result of `message` shows that the
+  /// enclosing field is present.
+  ///
+  /// - Parameter choosesHTTP2: whether the presence of `http2_protocol_options` makes every connection use HTTP/2.
   @discardableResult
   private mutating func readProtocols(_ fields: inout Fields, choosesHTTP2: Bool) -> Bool? {
     readCommon(&fields)
@@ -140,7 +145,8 @@ extension PatchTranslation {
       let spelling = read.keyFormat.map {
         $0 == .preserved ? ListenerSetting.preservesCase : .capitalisesRequests(to: patch.match)
       }
-      return value.unread.count < unreadBefore ? ClusterPatch(read.settings, spelling: spelling) : nil
+      let hasReadAnyField: Bool = value.unread.count < unreadBefore
+      return hasReadAnyField ? ClusterPatch(read.settings, spelling: spelling) : nil
     },
     rows: Row(
       purpose: "[connections to services](listeners.md#clusters)", patch: "`CLUSTER`, `MERGE`",

@@ -11,6 +11,7 @@ private enum CompressorPatch {
     compressor.precedence = fields.envoyBool("choose_first") == true ? 1 : 0
     var isEnabled = readOlder(&fields, into: &compressor)
     _ = fields.message("response_direction_config") { response -> Bool? in
+      // If this message is present, it replaces the legacy fields, so start again from the defaults.
       compressor = Compressor(library, isPreferred: compressor.precedence > 0)
       readHeaderRules(&response, into: &compressor)
       compressor.sparedStatuses = response.tree("uncompressible_response_codes").items.compactMap(\.number)
@@ -98,9 +99,8 @@ private enum CompressorPatch {
     }
     // Ordered by zlib's strategy numbers, followed by the older filter's names for the first and third.
     let strategies = ["DEFAULT_STRATEGY", "FILTERED", "HUFFMAN_ONLY", "RLE", "FIXED", "DEFAULT", "HUFFMAN"]
-    let strategy = fields.envoyChoice("compression_strategy", strategies).flatMap(strategies.firstIndex).map {
-      [0, 1, 2, 3, 4, 0, 2][$0]
-    }
+    let zlibNumbers: [Int] = [0, 1, 2, 3, 4, 0, 2]
+    let strategy = fields.envoyChoice("compression_strategy", strategies).flatMap(strategies.firstIndex).map { zlibNumbers[$0] }
     return .gzip(
       level: level == 0 ? 4 : level ?? 4, windowBits: Int32(fields.envoyInt("window_bits", in: 9...15) ?? 15),
       memoryLevel: Int32(fields.envoyInt("memory_level", in: 1...9) ?? 8), strategy: Int32(strategy ?? 0))

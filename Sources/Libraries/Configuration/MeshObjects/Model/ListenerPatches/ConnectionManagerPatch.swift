@@ -179,17 +179,18 @@ extension PatchTranslation {
       let config = value.tree("typed_config")
       let package = EnvoyFilterName.package(named: patch.filter ?? patch.name, config: config)
       guard patch.operation.merges, ["http_connection_manager", "tcp_proxy"].contains(package) else { return nil }
-      let before = value.report
+      let reportBefore = value.report
       let read = value.typedConfig(value.has("config") ? "config" : "typed_config") { fields -> ListenerPatch? in
         let unreadBefore = fields.unread.count
         let settings =
           package == "tcp_proxy"
           ? fields.envoyDuration("idle_timeout").map { [ListenerSetting.tcpIdleTimeout($0)] } ?? []
           : ConnectionManagerPatch(&fields).settings
-        return fields.unread.count < unreadBefore ? ListenerPatch(settings) : nil
+        let hasReadAnyField: Bool = fields.unread.count < unreadBefore
+        return hasReadAnyField ? ListenerPatch(settings) : nil
       }
       // If nothing was translated, drop the per-field findings: the patch is reported as a whole.
-      if read == nil, !value.report.hasErrors { value.report = before }
+      if read == nil, !value.report.hasErrors { value.report = reportBefore }
       return read
     },
     rows: Row(

@@ -16,9 +16,11 @@ private enum ListenerFilterPatch {
     if let probes = keepAlive(&value), isForGateways(patch, "socket_options", &value) { settings.append(.keepAlive(probes)) }
     // Exact balancing is built in: each connection goes to the worker thread with the fewest connections.
     _ = value.message("connection_balance_config") { $0.has($0.spelling("exact_balance")) }
-    return value.unread.count < unreadBefore ? ListenerPatch(settings) : nil
+    let hasReadAnyField: Bool = value.unread.count < unreadBefore
+    return hasReadAnyField ? ListenerPatch(settings) : nil
   }
 
+  /// Returns the settings of one listener filter: none if the filter needs none here, and nil if it is not translated.
   static func filter(_ patch: EnvoyFilter.Patch, _ value: inout Fields) -> [ListenerSetting]? {
     let package = EnvoyFilterName.package(named: value.tree("name").text ?? "", config: value.tree("typed_config"))
     guard package == "proxy_protocol" else { return builtIn.contains(package) ? [] : nil }
@@ -26,6 +28,7 @@ private enum ListenerFilterPatch {
     return isForGateways(patch, "name", &value) ? [.proxyProtocol(isOptional: isOptional ?? false)] : []
   }
 
+  /// Whether the patch applies to gateways. If it does not, reports `field` as not enforced.
   private static func isForGateways(_ patch: EnvoyFilter.Patch, _ field: String, _ value: inout Fields) -> Bool {
     if patch.match.holds(in: .gateway) { return true }
     value.report.notEnforced(value.path / value.spelling(field), "only the listeners of gateways have this setting")

@@ -2,7 +2,8 @@ import Primitives
 
 /// The ranges of floating IPs: a host's additional address in one of them routes to that host's workloads.
 ///
-/// They stand in a ConfigMap of their own, a line for each range, so that nodes of earlier versions can store them.
+/// They stand in a ConfigMap of their own, so that nodes of earlier versions can store them. Each line has a block
+/// and the worker nodes that may hold its addresses, such as `10.0.0.96/28 w1 w2`. A `#` starts a comment.
 public struct FloatingAddresses: Hashable, Sendable {
   public struct Range: Hashable, Sendable {
     public let block: AddressBlock
@@ -45,7 +46,11 @@ public struct FloatingAddresses: Hashable, Sendable {
   /// - Parameter workerNode: the node's name if it is a worker node; nil for a control node.
   public func allows(_ address: String, onWorkerNode workerNode: String?) -> Bool {
     guard let bytes = AddressBlock(address)?.address else { return false }
-    return ranges.contains { $0.block.contains(bytes) && workerNode.map($0.workerNodes.contains) != false }
+    return ranges.contains { range in
+      guard range.block.contains(bytes) else { return false }
+      guard let workerNode else { return true }
+      return range.workerNodes.contains(workerNode)
+    }
   }
 
   static func check(_ map: ConfigMap, meta: ObjectMeta, into report: inout Report) {

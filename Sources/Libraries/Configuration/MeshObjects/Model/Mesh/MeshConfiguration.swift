@@ -79,8 +79,9 @@ extension MeshConfiguration {
       return
     }
     _ = read(text, into: &report)
-    if map.data["meshNetworks"].map({ !["", "networks: {}"].contains($0.trimming { $0.isASCII && $0.isWhitespace }) }) ?? false
-    {
+    let networks = map.data["meshNetworks"] ?? ""
+    let definesNetworks: Bool = !["", "networks: {}"].contains(networks.trimming { $0.isASCII && $0.isWhitespace })
+    if definesNetworks {
       report.notEnforced(.root / "data" / "meshNetworks", "endpoints are called directly")
     }
   }

@@ -17,24 +17,23 @@ extension Fields {
   /// Returns nil if the filter would not behave as in Envoy, so that it is rejected as an unenforced access control.
   fileprivate mutating func authorizer() -> InsertedAuthorizer? {
     ignore("transport_api_version", "transportApiVersion", "use_alpha", "useAlpha")
-    var isExact = true
-    let told = headerNames("allowed_headers", &isExact)
-    let overHTTP = message("http_service") { $0.httpAuthorizer(telling: told, &isExact) }
+    var isFullyTranslated = true
+    let sentHeaders = headerNames("allowed_headers", &isFullyTranslated)
+    let overHTTP = message("http_service") { $0.httpAuthorizer(telling: sentHeaders, &isFullyTranslated) }
     let overGRPC = grpcService("grpc_service").map { cluster, service, timeout in
       var authorizer = ExternalAuthorizer(service: service ?? CalledService(host: cluster, port: 0), form: .grpc)
       authorizer.timeout = timeout ?? Self.timeout
-      authorizer.told = told
+      authorizer.told = sentHeaders
       return InsertedAuthorizer(authorizer, cluster: cluster)
     }
     let failsOpen = envoyBool("failure_mode_allow")
     let status = httpStatus("status_on_error")
     let body = checkedBody()
     let routesAgain = envoyBool("clear_route_cache")
-    guard var inserted = overHTTP ?? overGRPC, isExact else { return nil }
+    guard var inserted = overHTTP ?? overGRPC, isFullyTranslated else { return nil }
     let host = inserted.authorizer.service.host
-    if CalledService(cluster: inserted.cluster) == nil, inserted.cluster.contains(":"),
-      host == "localhost" || AddressForm.parse(host) != nil
-    {
+    let isTargetURI: Bool = CalledService(cluster: inserted.cluster) == nil && inserted.cluster.contains(":")
+    if isTargetURI, host == "localhost" || AddressForm.parse(host) != nil {
       report.notEnforced(path, "the proxy asks services by their names, and \(host) is an address")
       return nil
     }
@@ -46,9 +45,11 @@ extension Fields {
     return inserted
   }
 
-  private mutating func httpAuthorizer(telling told: [ValueMatch], _ isExact: inout Bool) -> InsertedAuthorizer? {
+  private mutating func httpAuthorizer(telling sentHeaders: [ValueMatch], _ isFullyTranslated: inout Bool)
+    -> InsertedAuthorizer?
+  {
     var form = ExternalAuthorizer.HTTPForm()
-    form.told = told
+    form.told = sentHeaders
     if let prefix = envoyString("path_prefix"), !prefix.isEmpty {
       if !ExternalAuthorizer.HTTPForm.isPathPrefix(prefix) {
         // Do not fail an object that is already stored, because its authorizer must keep denying requests.
@@ -59,13 +60,13 @@ extension Fields {
       form.pathPrefix = Array(prefix.utf8)
     }
     message("authorization_request") { request in
-      form.told += request.headerNames("allowed_headers", &isExact)
+      form.told += request.headerNames("allowed_headers", &isFullyTranslated)
       form.added = request.messages("headers_to_add") { $0.headerValue() }
     }
     message("authorization_response") { response in
-      form.toApplication = response.headerNames("allowed_upstream_headers", &isExact)
-      form.toDeniedClient = response.headerNames("allowed_client_headers", &isExact)
-      form.toClient = response.headerNames("allowed_client_headers_on_success", &isExact)
+      form.toApplication = response.headerNames("allowed_upstream_headers", &isFullyTranslated)
+      form.toDeniedClient = response.headerNames("allowed_client_headers", &isFullyTranslated)
+      form.toClient = response.headerNames("allowed_client_headers_on_success", &isFullyTranslated)
     }
     return message("server_uri") { server in
       let uri = server.string("uri") ?? ""
@@ -104,17 +105,18 @@ extension Fields {
     }
   }
 
-  /// A `ListStringMatcher` for names of headers.
-  private mutating func headerNames(_ snake: String, _ isExact: inout Bool) -> [ValueMatch] {
+  /// Reads a `ListStringMatcher` for names of headers. Clears `isFullyTranslated` if a pattern has to be left out.
+  private mutating func headerNames(_ snake: String, _ isFullyTranslated: inout Bool) -> [ValueMatch] {
     message(snake) { list in
       list.messages("patterns") { pattern in
         let match = pattern.headerName()
-        if match == nil { isExact = false }
+        if match == nil { isFullyTranslated = false }
         return match
       }
     } ?? []
   }
 
+  /// Reads one `StringMatcher`, ignoring case. Of regular expressions, only literal parts joined by `.*` are translated.
   private mutating func headerName() -> ValueMatch? {
     ignore("ignore_case", "ignoreCase")
     func bytes(_ text: some StringProtocol) -> [UInt8] { Array(text.lowercased().utf8) }

@@ -44,21 +44,23 @@ extension Fields {
     let named = message("source_codes") { codes in
       names.compactMap { name in codes.message(name) { $0.script() }.map { (name, $0) } }
     }
-    guard (named?.count ?? 0) == names.count, usual != nil || !tree("default_source_code").exists else { return nil }
+    // Only inline scripts can be read. If any script is a file, the whole filter is not translated.
+    let areNamedScriptsInline: Bool = (named?.count ?? 0) == names.count
+    guard areNamedScriptsInline, usual != nil || !tree("default_source_code").exists else { return nil }
     return LuaScripts(usual: usual, named: Dictionary(named ?? []) { $1 })
   }
 
   fileprivate mutating func routeScript() -> (any PatchSettings)? {
     let name = string("name")
-    let own = message("source_code") { $0.script() }
+    let inlineScript = message("source_code") { $0.script() }
     if envoyBool("disabled") == true { return DisabledFilter() }
     let context = Self.structure(tree("filter_context")).map(ScriptMetadata.Context.init)
     var effects = PatchEffects()
     if let name {
       effects.append(LuaScripts.Choice(name))
     } else if tree("source_code").exists {
-      guard let own else { return nil }
-      effects.append(own)
+      guard let inlineScript else { return nil }
+      effects.append(inlineScript)
     }
     effects.append(context)
     return effects.isEmpty ? UnconfiguredFilter() : effects

@@ -14,10 +14,13 @@ extension InsertedRoute {
   /// Describes the part of the inserted route that is not applied outside gateways; nil if all of it is.
   func gapAtWorkloads(_ effects: PatchEffects) -> String? {
     guard isForWorkloads else { return "only gateways get this route; write context: GATEWAY, or a VirtualService" }
-    let isPlain = effects.all.allSatisfy { settings in
-      settings is InsertedRoute || (settings as? HeaderChanges)?.response.allSatisfy { $0.field.format == nil } == true
+    let hasOnlyLiteralHeaders = effects.all.allSatisfy { settings in
+      if settings is InsertedRoute { return true }
+      guard let headers = settings as? HeaderChanges else { return false }
+      return headers.response.allSatisfy { $0.field.format == nil }
     }
-    return isPlain ? nil : "outside gateways, the response has no settings of filters, and its headers no operators"
+    return hasOnlyLiteralHeaders
+      ? nil : "outside gateways, the response has no settings of filters, and its headers no operators"
   }
 }
 
@@ -45,9 +48,10 @@ extension Fields {
       default: .last
       }
     var route = InsertedRoute(patch.name, match, action, at: place)
-    // A workload has only a single inbound route.
-    route.isForWorkloads =
-      response != nil && (place == .first || place == .before) && (!namesRoute || patch.match.context == .inbound)
+    // Workloads get only direct responses that precede their other routes. A patch that names a route can say so only for
+    // inbound traffic, where a workload has a single route.
+    let precedesRoutes: Bool = place == .first || place == .before
+    route.isForWorkloads = response != nil && precedesRoutes && (!namesRoute || patch.match.context == .inbound)
     guard route.isForWorkloads || patch.match.holds(in: .gateway) else { return nil }
     effects.append(route)
     return effects
@@ -81,8 +85,8 @@ extension Fields {
       guard let condition = parameter.condition, !condition.isInverted else { return nil }
       match.queryParameters.append(FieldMatch(name: bytes(written["name"].text ?? ""), match: condition.field.match))
     }
-    let isExact = unread.isEmpty && prefix?.contains("?") != true && headers.allSatisfy { $0.condition != nil }
-    return isExact && match.path != nil ? match : nil
+    let isFullyTranslated = unread.isEmpty && prefix?.contains("?") != true && headers.allSatisfy { $0.condition != nil }
+    return isFullyTranslated && match.path != nil ? match : nil
   }
 
   private mutating func redirect() -> InsertedRoute.Action {

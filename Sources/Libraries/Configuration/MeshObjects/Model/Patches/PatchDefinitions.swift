@@ -52,6 +52,7 @@ package struct PatchDefinitions {
     return effects
   }
 
+  /// The settings of the last patch that defines `name` and that `filter` may use.
   private func find(_ target: EnvoyFilter.Target, _ name: String, for filter: Placed) -> PatchEffects? {
     byName[name]?.last {
       $0.patch.applyTo == target && ($0.namespace == filter.namespace || $0.namespace == rootNamespace)
@@ -59,10 +60,15 @@ package struct PatchDefinitions {
     }?.patch.effects
   }
 
+  /// Whether a definition applies to all the traffic that a filter applies to.
   private func covers(_ definition: PatchScope, _ filter: PatchScope) -> Bool {
-    if let gateways { return definition.gateways?.isSuperset(of: filter.gateways ?? gateways) ?? true }
-    if definition.gateways == nil { return true }
-    guard filter.gateways != nil, let exempt = filter.exemptServices else { return false }
-    return definition.exemptServices?.isSubset(of: exempt) ?? false
+    // A definition without `targetRefs` applies to all traffic of the workload.
+    guard let definitionGateways = definition.gateways else { return true }
+    // At a gateway, the definition must name each of the filter's Gateways. A filter without `targetRefs` has all of them.
+    if let gateways { return definitionGateways.isSuperset(of: filter.gateways ?? gateways) }
+    // At other workloads, `targetRefs` name services, and the definition may leave out only those that the filter leaves out.
+    let filterHasTargetRefs: Bool = filter.gateways != nil
+    guard filterHasTargetRefs, let exemptFromFilter = filter.exemptServices else { return false }
+    return definition.exemptServices?.isSubset(of: exemptFromFilter) ?? false
   }
 }

@@ -57,6 +57,7 @@ struct PatchTranslation: Sendable {
     }
     if patch.setsUpRoutes { for override in overrides(&value) { effects.append(override) } }
     guard patch.insertsRoute else { return effects }
+    // If the inserted route itself is not translated, its settings have nothing to apply to.
     guard let route = effects[InsertedRoute.self] else { return PatchEffects() }
     if patch.match.context != .gateway, let gap = route.gapAtWorkloads(effects) { value.report.notEnforced(value.path, gap) }
     return effects
@@ -69,6 +70,7 @@ struct PatchTranslation: Sendable {
     return nil
   }
 
+  /// Translates the HTTP filter that a patch adds. A filter without a configuration is read from an empty one.
   private static func filter(_ value: inout Fields) -> (any PatchSettings)? {
     let field = value.has("config") ? "config" : value.spelling("typed_config")
     let name = value.tree("name").text ?? ""
@@ -81,12 +83,14 @@ struct PatchTranslation: Sendable {
     return read(&empty)
   }
 
+  /// Reads the per-route settings of filters, in `typed_per_filter_config`.
   private static func overrides(_ value: inout Fields) -> [FilterOverride] {
     let field = value.has("per_filter_config") ? "per_filter_config" : value.spelling("typed_per_filter_config")
     let names = value.tree(field).entries.map(\.key)
     return value.message(field) { entries in names.compactMap { override(named: $0, &entries) } } ?? []
   }
 
+  /// Reads one filter's entry, which holds the settings either directly or wrapped in Envoy's `FilterConfig`.
   private static func override(named name: String, _ entries: inout Fields) -> FilterOverride? {
     let filter = EnvoyFilterName.current(name)
     let written = entries.tree(name)

@@ -20,7 +20,9 @@ public enum RateLimitConfiguration {
   static func compiledBytes(of map: ConfigMap) -> Int {
     map.data.values.filter(mayHoldLimits).sum { text in
       let hasAliases = text.utf8.contains(ASCII.ampersand) && text.utf8.contains(ASCII.asterisk)
-      return min(ConfigLimits.nodesMax, text.utf8.count * (hasAliases ? ConfigLimits.aliasGrowthMax : 1) / 4) * 64
+      let expandedBytes: Int = text.utf8.count * (hasAliases ? ConfigLimits.aliasGrowthMax : 1)
+      let (textBytesPerNode, compiledBytesPerNode) = (4, 64)
+      return min(ConfigLimits.nodesMax, expandedBytes / textBytesPerNode) * compiledBytesPerNode
     }
   }
 
@@ -113,8 +115,9 @@ extension Fields {
   fileprivate mutating func level() -> RateLimitDomain.Level {
     var level = RateLimitDomain.Level()
     let descriptors: [RateLimitConfiguration.Descriptor] = list("descriptors")
-    for (index, item) in descriptors.enumerated() where !level.add(item) {
-      report.error((path / "descriptors")[index], "the same key and value stand twice")
+    for (index, item) in descriptors.enumerated() {
+      let isNew: Bool = level.add(item)
+      if !isNew { report.error((path / "descriptors")[index], "the same key and value stand twice") }
     }
     return level
   }
