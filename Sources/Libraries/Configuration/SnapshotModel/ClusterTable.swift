@@ -92,29 +92,31 @@ extension ClusterTable {
 
   init(_ cluster: Cluster, source: (any ClusterSource)? = nil) {
     self.source = source
-    place = Atomic(UInt(bitPattern: Self.kept(cluster)))
+    place = Atomic(UInt(bitPattern: Self.allocated(cluster)))
   }
 
   init(_ source: any ClusterSource, isInUse: Bool) {
     self.source = source
-    place = Atomic(isInUse ? UInt(bitPattern: Self.kept(source.cluster())) : 0)
+    place = Atomic(isInUse ? UInt(bitPattern: Self.allocated(source.cluster())) : 0)
   }
 
   deinit {
-    guard let cluster = known else { return }
+    guard let cluster = compiledCluster else { return }
     cluster.deinitialize(count: 1)
     cluster.deallocate()
   }
 
-  private static func kept(_ cluster: Cluster) -> UnsafeMutablePointer<Cluster> {
+  private static func allocated(_ cluster: Cluster) -> UnsafeMutablePointer<Cluster> {
     let place = UnsafeMutablePointer<Cluster>.allocate(capacity: 1)
     place.initialize(to: cluster)
     return place
   }
 
-  private var known: UnsafeMutablePointer<Cluster>? { UnsafeMutablePointer(bitPattern: place.load(ordering: .acquiring)) }
+  private var compiledCluster: UnsafeMutablePointer<Cluster>? {
+    UnsafeMutablePointer(bitPattern: place.load(ordering: .acquiring))
+  }
 
-  var isMade: Bool { known != nil }
+  var isMade: Bool { compiledCluster != nil }
 
   /// The cluster, which lives as long as this cell.
   @inlinable @inline(__always) var made: UnsafePointer<Cluster> {
@@ -123,8 +125,8 @@ extension ClusterTable {
 
   @usableFromInline @inline(never) func madeNow() -> UnsafePointer<Cluster> {
     let address = making.withLock { _ in
-      if let known { return UInt(bitPattern: known) }
-      let address = UInt(bitPattern: Self.kept(peek))
+      if let compiledCluster { return UInt(bitPattern: compiledCluster) }
+      let address = UInt(bitPattern: Self.allocated(peek))
       place.store(address, ordering: .releasing)
       return address
     }
@@ -134,7 +136,7 @@ extension ClusterTable {
 
   /// The cluster for inspection, without marking it as in use.
   var peek: Cluster {
-    if let known { return known.pointee }
+    if let compiledCluster { return compiledCluster.pointee }
     guard let source else { preconditionFailure("a cluster is given, or what it is compiled from") }
     return source.cluster()
   }

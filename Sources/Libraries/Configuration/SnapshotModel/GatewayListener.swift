@@ -90,7 +90,9 @@ extension GatewayListener {
   /// - Parameter owner: its entry of `owners`, if it has one.
   public func gateways(ofOwner owner: Int?) -> [String] {
     if let owner { return [gateways[owner]] }
-    return hasIstioGateways && !classes.isEmpty ? Array(gateways[classes.count...]) : gateways
+    // A route without an owner on a listener of both APIs belongs to Istio's Gateways, which come last.
+    let servesBothAPIs: Bool = hasIstioGateways && !classes.isEmpty
+    return servesBothAPIs ? Array(gateways[classes.count...]) : gateways
   }
 
   /// How a gateway server treats its connections.

@@ -66,6 +66,7 @@ extension RouteTable.PortTable {
   public func domains(of host: VirtualHost) -> [String] {
     guard let home = exact.home else { return host.domains }
     let written = host.domains.compactMap { home.writtenName(of: Array($0.utf8)) }
+    // Leave out a name that resolves to another virtual host, as when a short name of the namespace takes precedence.
     let leadingHere = written.filter { name in exact[name].map { virtualHosts[$0].name == host.name } ?? true }
     return leadingHere.map { String(decoding: $0, as: UTF8.self) }.removingRepeats()
   }

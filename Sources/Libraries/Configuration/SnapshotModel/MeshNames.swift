@@ -4,7 +4,7 @@ import Primitives
 public struct MeshNames: Sendable {
   /// The services that are headless, have an `externalName` or have non-TCP ports, by host.
   public var services: [String: NamedService] = [:]
-  /// Allocated virtual addresses whose host has no definition: those of removed services, instances and port records.
+  /// The allocated virtual address of each host that no service defines: a removed service, an instance or a port record.
   public var unclaimed: [String: String] = [:]
   /// The hosts of the services that are backed by a Gateway's dedicated gateway workloads.
   public var gatewayHosts: Set<String> = []
@@ -38,7 +38,7 @@ public struct MeshNames: Sendable {
   /// The hosts in `unclaimed` that once belonged to a Gateway's dedicated gateway workloads.
   public var absentGatewayHosts: Set<String> { Set(unclaimed.keys.filter { unclaimed[Self.gatewayMark + $0] != nil }) }
 
-  /// The service to which a host in `unclaimed` belonged; nil for the host of an instance.
+  /// Splits a host of the form `NAME.NAMESPACE.svc.DOMAIN`; nil for any other host, such as that of an instance.
   public static func service(ofHost host: String, domain: String) -> (name: String, namespace: String)? {
     let suffix = ".svc.\(domain)"
     let labels = host.dropLast(suffix.count).split(separator: ".")

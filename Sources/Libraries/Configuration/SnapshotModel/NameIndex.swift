@@ -34,9 +34,11 @@ public struct NameIndex: Sendable {
 
   public subscript(_ name: Span<UInt8>) -> Int? { value(of: name, from: home) }
 
+  /// Looks up a name as a client in `home` writes it. A name without a dot is first tried as a short name of that namespace.
   @inline(__always) func value(of name: Span<UInt8>, from home: HomeNamespace?) -> Int? {
     if let home, let hash = home.hash(completing: name) {
       if let own = value(ofShortName: name, hash, in: home) { return own }
+      // A client must not reach another namespace's short name by writing its stored form, `cart/shop`.
       if HomeNamespace.isStoredName(name) { return nil }
     }
     let value = find(name, Self.hash(name)).value
@@ -63,7 +65,10 @@ public struct NameIndex: Sendable {
     var gap = found.place
     var next = (gap + 1) & mask
     while slots[next].value >= 0 {
-      if (next - Int(slots[next].hash)) & mask >= (next - gap) & mask {
+      // A name may move into the gap unless that would put it before the slot that its hash selects.
+      let distanceFromHashSlot: Int = (next - Int(slots[next].hash)) & mask
+      let distanceFromGap: Int = (next - gap) & mask
+      if distanceFromHashSlot >= distanceFromGap {
         slots.replace(at: gap, with: slots[next])
         gap = next
       }

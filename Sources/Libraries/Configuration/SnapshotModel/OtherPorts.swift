@@ -55,9 +55,11 @@ extension Endpoint {
   public func at(_ port: UInt16, isTunnel: Bool) -> Endpoint {
     var route = mesh
     if !isTunnel, let name = route?.serverName { route?.serverName = "\(port)" + name.drop { $0 != "." } }
+    // Only a tunnel to another node shares connections between ports. Otherwise the port is hashed into the pool's key.
+    let sharesConnections: Bool = isTunnel && !isLocal
     let place = Place(
       key: key, address: address, port: port, workload: workload, isLocal: isLocal, mesh: route, locality: locality,
-      poolKey: isTunnel && !isLocal ? key : key ^ UInt64(port) &* 0x9E37_79B9_7F4A_7C15)
+      poolKey: sharesConnections ? key : key ^ UInt64(port) &* 0x9E37_79B9_7F4A_7C15)
     var endpoint = Endpoint(place, priority: priority, weight: weight, health: health)
     endpoint.side = side
     return endpoint

@@ -14,6 +14,7 @@ public final class RouteIndex: Sendable {
     }
   }
 
+  /// All matches in their configured order. The lists below hold indices into this array.
   private let alternatives: [Alternative]
   /// Maps each case-folded exact path to the index of its matches in `groups`.
   private let exact: ByteTable<Int>
@@ -73,6 +74,8 @@ public final class RouteIndex: Sendable {
     return nil
   }
 
+  /// The lowest number of an alternative, from `floor` on, among `others`, the exact path's `group`, and the node `prefix` with
+  /// its ancestors. Repeated calls thus merge these ascending lists without allocating.
   private func next(from floor: Int32, _ group: Int?, _ prefix: Int?) -> Int32? {
     var nearest = Self.first(of: others, from: floor)
     func offer(_ number: Int32?) { if let number, number < (nearest ?? .max) { nearest = number } }

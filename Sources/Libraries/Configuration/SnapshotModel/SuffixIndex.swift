@@ -53,11 +53,12 @@ public struct HostSet: Sendable {
   ///
   /// - Parameter patterns: in lower case; `*.example.com` stands for what ends in `.example.com`, `*` for everything.
   public init(_ patterns: [String], except others: [String] = []) {
-    let own = Set(patterns)
-    let all = own.union(others).sorted()
-    exact = ByteTable(all.filter { !$0.hasPrefix("*") }.map { (key: Array($0.utf8), value: own.contains($0)) })
+    let members = Set(patterns)
+    let all = members.union(others).sorted()
+    exact = ByteTable(all.filter { !$0.hasPrefix("*") }.map { (key: Array($0.utf8), value: members.contains($0)) })
+    // A `SuffixIndex` stores numbers: 1 stands for a member, and 0 for an exception.
     suffixes = SuffixIndex(
-      all.filter { $0.hasPrefix("*") }.map { (suffix: Array($0.utf8.dropFirst()), value: own.contains($0) ? 1 : 0) })
+      all.filter { $0.hasPrefix("*") }.map { (suffix: Array($0.utf8.dropFirst()), value: members.contains($0) ? 1 : 0) })
     isEmpty = patterns.isEmpty
   }
 

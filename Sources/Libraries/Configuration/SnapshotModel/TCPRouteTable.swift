@@ -29,8 +29,8 @@ public struct TCPRouteTable: Sendable {
     private var blocks: [(block: AddressBlock, service: Int)]
     /// The service that takes the connections to all unknown addresses.
     public private(set) var catchAll: Int?
-    /// Service counts: those matched by SNI; the subset of those with no address or with their own rules; those matched by
-    /// authority; those matched by address; and all ServiceEntries.
+    /// How many services there are of each `TCPService.Recognition`. `named` counts those recognised by SNI, and `onlyNamed`
+    /// those of them that have no address, or have rules by server name. `entries` counts all that have a recognition.
     private var counts = (named: 0, onlyNamed: 0, byAuthority: 0, byAddress: 0, entries: 0)
 
     public init(port: UInt16, services: [TCPService], hosts: NameIndex, serverNames: [ServerNameRoute]) {

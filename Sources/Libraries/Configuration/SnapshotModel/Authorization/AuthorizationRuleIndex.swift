@@ -30,6 +30,8 @@ public final class AuthorizationRuleIndex: Sendable {
     if principals.isEmpty && namespaces.isEmpty && paths.isEmpty && methods.isEmpty { return nil }
   }
 
+  /// Builds the trie of one attribute. A rule that accepts any value is always selected, even if a call lacks the attribute.
+  /// A rule with a value that cannot be indexed, such as a suffix, is selected whenever the call has the attribute.
   private static func trie(_ rules: [AuthorizationRule], _ attribute: CallAttribute) -> RuleTrie {
     var entries: [RuleTrie.Entry] = []
     var always: [Int] = []
@@ -67,6 +69,7 @@ public final class AuthorizationRuleIndex: Sendable {
 
   public func select(path: Span<UInt8>, method: Span<UInt8>, in selection: inout Selection) {
     selection.paths = paths.set(for: path)
+    // If no rule can match the path, the method cannot change the result.
     if !paths.extent(ofSet: selection.paths).isEmpty { selection.methods = methods.set(for: method) }
   }
 
@@ -80,13 +83,13 @@ public final class AuthorizationRuleIndex: Sendable {
   public func first(of selection: Selection, where matches: (Int) -> Bool) -> Int? {
     // Rules are numbered in groups of 64.
     for group in paths.extent(ofSet: selection.paths).clamped(to: principals.extent(ofSet: selection.principals)) {
-      var left = paths.word(group, ofSet: selection.paths) & principals.word(group, ofSet: selection.principals)
-      if left == 0 { continue }
-      left &= namespaces.word(group, ofSet: selection.namespaces) & methods.word(group, ofSet: selection.methods)
-      while left != 0 {
-        let number = group * 64 + left.trailingZeroBitCount
+      var candidateBits = paths.word(group, ofSet: selection.paths) & principals.word(group, ofSet: selection.principals)
+      if candidateBits == 0 { continue }
+      candidateBits &= namespaces.word(group, ofSet: selection.namespaces) & methods.word(group, ofSet: selection.methods)
+      while candidateBits != 0 {
+        let number = group * 64 + candidateBits.trailingZeroBitCount
         if matches(number) { return number }
-        left &= left &- 1
+        candidateBits &= candidateBits &- 1
       }
     }
     return nil

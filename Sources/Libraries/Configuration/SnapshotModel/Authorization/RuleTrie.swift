@@ -38,21 +38,22 @@ struct RuleTrie: Sendable {
   init(_ entries: [Entry], always: [Int], missing: [Int], ruleCount: Int) {
     width = (ruleCount + 63) / 64
     isEmpty = entries.isEmpty
-    var ends: [[Entry]] = [[]]
+    var entriesByNode: [[Entry]] = [[]]
     for entry in entries {
       let node = insert(entry.text)
-      while ends.count < nodes.count { ends.append([]) }
-      ends[node].append(entry)
+      while entriesByNode.count < nodes.count { entriesByNode.append([]) }
+      entriesByNode[node].append(entry)
     }
-    while ends.count < nodes.count { ends.append([]) }
+    while entriesByNode.count < nodes.count { entriesByNode.append([]) }
+    // This is the first set, so its number is `Self.missing`.
     addSet(missing, to: nil)
     let root = addSet(always, to: nil)
     // From the root down, each node adds its own rules to what it inherits.
     var pending = [(node: 0, inherited: root)]
     while let (node, inherited) = pending.popLast() {
-      let prefixes = ends[node].filter(\.isPrefix).map(\.rule)
+      let prefixes = entriesByNode[node].filter(\.isPrefix).map(\.rule)
       nodes[node].prefixes = prefixes.isEmpty ? inherited : addSet(prefixes, to: inherited)
-      let exact = ends[node].filter { !$0.isPrefix }.map(\.rule)
+      let exact = entriesByNode[node].filter { !$0.isPrefix }.map(\.rule)
       nodes[node].exact = exact.isEmpty ? nodes[node].prefixes : addSet(exact, to: nodes[node].prefixes)
       pending += nodes[node].children.map { ($0, nodes[node].prefixes) }
     }
@@ -73,6 +74,7 @@ struct RuleTrie: Sendable {
     return start / width
   }
 
+  /// Returns the node at which `text` ends, and adds the nodes that this needs.
   private mutating func insert(_ text: [UInt8]) -> Int {
     var node = 0
     var rest = text[...]

@@ -83,11 +83,14 @@ public struct FilterBinding: Sendable, Hashable {
   /// - Parameter service: the called service. If it is nil, the call passes the filters of all the workload's services.
   public func appliesToServer(port: UInt16, service: Int?) -> Bool {
     guard let exemptServices else { return false }
-    return service.map(exemptServices.contains) != true && isMatched(.server, port)
+    if let service, exemptServices.contains(service) { return false }
+    return isMatched(.server, port)
   }
 
+  /// - Parameter passed: the Gateways that the call passes. A filter with `targetRefs` applies only if it names one of them.
   public func appliesToClient(port: UInt16, passing passed: [String]) -> Bool {
-    (gateways.map { !$0.isDisjoint(with: passed) } ?? true) && isMatched(.client, port)
+    if let gateways, gateways.isDisjoint(with: passed) { return false }
+    return isMatched(.client, port)
   }
 
   public func applies(at place: PatchedRoute.Place) -> Bool {

@@ -134,18 +134,23 @@ public struct GatewayLogins: Sendable, Hashable {
     return login(ofSitesAt: host, boundTo: root)
   }
 
-  /// Returns the Gateway-level login for a route. Among several Gateways with one, the most specific host match wins.
+  /// Returns the Gateway-level login for a route, or for a request without one.
+  ///
+  /// The candidates are the sites that cover the host and have the route, or all that cover the host if none has the route.
+  /// Among those with a login, the most specific host wins. Equally specific logins that admit different clients conflict.
   private func login(ofSitesAt host: String, boundTo route: Target?) -> Int? {
     var covering: [Site] = sites.filter { Self.covers($0.host, host) }
     if let best = covering.lazy.filter(\.isIsolated).map(\.precision).max() {
       covering.removeAll { $0.isIsolated && $0.precision < best }
     }
-    let bound: [Site] = covering.filter { site in route.map(site.routes.contains) ?? false }
-    let guarded: [Site] = (bound.isEmpty ? covering : bound).filter { $0.login.map { !all[$0].isOpen } ?? false }
-    let best: Int? = guarded.map(\.precision).max()
-    let found: [Int] = guarded.filter { $0.precision == best }.compactMap(\.login)
-    guard let oldest = found.min() else { return nil }
-    return route == nil || found.allSatisfy { all[$0].admitsTheSame(as: all[oldest]) } ? oldest : Self.conflicting
+    let withRoute: [Site] = covering.filter { site in route.map(site.routes.contains) ?? false }
+    let withLogin: [Site] = (withRoute.isEmpty ? covering : withRoute).filter { $0.login.map { !all[$0].isOpen } ?? false }
+    let bestPrecision: Int? = withLogin.map(\.precision).max()
+    let logins: [Int] = withLogin.filter { $0.precision == bestPrecision }.compactMap(\.login)
+    guard let oldest = logins.min() else { return nil }
+    if route == nil { return oldest }
+    let doAllAgree: Bool = logins.allSatisfy { all[$0].admitsTheSame(as: all[oldest]) }
+    return doAllAgree ? oldest : Self.conflicting
   }
 
   /// Whether a login of this listener yields claims with that `iss`.

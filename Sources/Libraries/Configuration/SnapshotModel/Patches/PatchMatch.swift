@@ -108,6 +108,7 @@ extension PatchMatch.Routes {
 }
 
 extension Optional where Wrapped: Equatable {
+  /// An optional condition holds if it is nil, or if it equals the value or passes the test.
   fileprivate func admits(_ value: Wrapped?) -> Bool { self == nil || self == value }
   fileprivate func allSatisfy(_ holds: (Wrapped) -> Bool) -> Bool { map(holds) ?? true }
 }

@@ -29,7 +29,7 @@ public struct PatchSite: Hashable, Sendable {
     port = listener.port
     isTLS = listener.role.isTLS
     bind = listener.bind
-    if case .http = listener.role {} else { isHTTP = listener.role.isHTTPS }
+    isHTTP = listener.role.isPlainHTTP || listener.role.isHTTPS
     serverNames = listener.serverNames.map(\.text)
     if listener.role.isHTTPS { serverParts = listener.server.split(separator: "/").suffix(3).map(String.init) }
   }

@@ -65,27 +65,29 @@ public struct PatchedRoute: Sendable {
     var place = place
     if place.site.context != .outbound { place.site.servicePorts = patches.servicePorts[place.site.port] ?? [] }
     site = place.site
-    // `levels` has the patches of the route at 0, of the virtual host at 1, and of the route configuration at 2.
+    // `levels` has the patches of each `RoutePatch.Level`, the most specific first.
     let levels = RoutePatch.Level.allCases.map { level in patches.routes.filter { $0.level == level && $0.holds(at: place) } }
+    let (routeLevel, hostLevel) = (0, 1)
     func settings<Settings: PatchSettings>(_ level: Int) -> [Settings] {
       levels[level].compactMap { $0.effects[Settings.self] }
     }
-    routeRetries = settings(0)
-    hostRetries = settings(1)
-    routeDescriptors = settings(0)
-    hostDescriptors = settings(1)
-    routeMetadata = settings(0)
-    hostMetadata = settings(1)
+    routeRetries = settings(routeLevel)
+    hostRetries = settings(hostLevel)
+    routeDescriptors = settings(routeLevel)
+    hostDescriptors = settings(hostLevel)
+    routeMetadata = settings(routeLevel)
+    hostMetadata = settings(hostLevel)
     let descriptorPatches = levels.map { $0.filter { $0.effects[RouteDescriptors.self] != nil } }
-    keepsHostDescriptors = descriptorPatches[1].contains { host in
-      !descriptorPatches[0].isEmpty && descriptorPatches[0].allSatisfy { $0.scope.spares(host.id) }
+    keepsHostDescriptors = descriptorPatches[hostLevel].contains { host in
+      !descriptorPatches[routeLevel].isEmpty && descriptorPatches[routeLevel].allSatisfy { $0.scope.spares(host.id) }
     }
-    timeout = (settings(0) as [RouteTimeout]).last?.duration
+    timeout = (settings(routeLevel) as [RouteTimeout]).last?.duration
     merge(headers: levels.indices.map { settings($0) })
     if site.context != .gateway, let names = place.names {
       let inserted = patches.insertedRoutes.filter {
         $0.scope.covers(place) && $0.scope.match.holds(for: names, at: place.site)
       }
+      // Each of these routes is inserted at the front, so the last patch's route is tried first.
       responses = inserted.reversed().compactMap(InsertedResponse.init)
     }
     var list = FilterList(plugins)
@@ -96,8 +98,11 @@ public struct PatchedRoute: Sendable {
     for index in filters.indices { configure(index, by: levels, at: place) }
   }
 
+  /// Concatenates the header changes in the order of application, in which the last change wins. That is the route
+  /// configuration's, unless it asks for the reverse. Within a level, removals come first.
   private mutating func merge(headers levels: [[HeaderChanges]]) {
-    let mostSpecificWins = levels[2].contains(where: \.mostSpecificWins)
+    let configurationLevel: Int = 2
+    let mostSpecificWins = levels[configurationLevel].contains(where: \.mostSpecificWins)
     for level in mostSpecificWins ? levels.reversed() : levels {
       func ordered(_ all: [HeaderChange]) -> [HeaderChange] {
         all.filter { $0.action == .remove } + all.filter { $0.action != .remove }
@@ -110,13 +115,17 @@ public struct PatchedRoute: Sendable {
   /// Applies a filter's per-route configuration. Later patches win; the most specific entry enables or disables it.
   private mutating func configure(_ index: Int, by levels: [[RoutePatch]], at place: Place) {
     let filter = filters[index]
-    let all = levels.map { $0.flatMap { patch in patch.overrides.filter { $0.filter == filter.name }.map { (patch, $0) } } }
+    let entriesByLevel: [[(patch: RoutePatch, entry: FilterOverride)]] = levels.map { level in
+      level.flatMap { patch in patch.overrides.filter { $0.filter == filter.name }.map { (patch: patch, entry: $0) } }
+    }
     // A tenant may configure a root namespace filter only if the filter would otherwise do nothing on this route.
-    let isIdle =
-      (!filter.isEnabled || filter.effects[UnconfiguredFilter.self] != nil)
-      && all.joined().allSatisfy { $0.0.scope.spares(filter.id) }
-    for entries in all.reversed() {
-      guard let (patch, entry) = entries.last(where: { isIdle || !$0.0.scope.spares(filter.id) }) else { continue }
+    let needsSettings: Bool = !filter.isEnabled || filter.effects[UnconfiguredFilter.self] != nil
+    let tenantsMayConfigure: Bool = needsSettings && entriesByLevel.joined().allSatisfy { $0.patch.scope.spares(filter.id) }
+    // Go from the least specific level to the most specific, so that the latter sets `isEnabled` last.
+    for entries in entriesByLevel.reversed() {
+      guard let (patch, entry) = entries.last(where: { tenantsMayConfigure || !$0.patch.scope.spares(filter.id) }) else {
+        continue
+      }
       let parts = [place.site.routeConfigurationNames[0], place.names?.virtualHost ?? "", place.names?.identity ?? ""]
       let depth =
         switch patch.level {
@@ -155,6 +164,7 @@ public struct PatchedRoute: Sendable {
     return chosen?[ExtensionFilter.self] ?? scripts.usual
   }
 
+  /// The filter's authorizer with the route's check settings merged in. The most specific settings win.
   public func authorizer(of filter: Filter) -> InsertedAuthorizer? {
     guard var inserted = filter.effects[InsertedAuthorizer.self] else { return nil }
     for check in filter.overrides.reversed().compactMap({ $0.effects[InsertedAuthorizer.Check.self] }) {
@@ -237,6 +247,7 @@ private struct FilterList {
       let filter = PatchedRoute.Filter(
         id: plugin.filter.name, name: "extensions.istio.io/\(String(path))", phase: plugin.phase,
         effects: PatchEffects([plugin.filter]), isEnabled: true)
+      // A plug-in goes before Istio's last filter of its phase, or, after the policies, before Istio's first filter there.
       let step =
         plugin.phase == .admitted
         ? items.firstIndex { $0.filter == nil && $0.phase == .admitted } : items.lastIndex { $0.phase == plugin.phase }

@@ -38,6 +38,7 @@ public struct PatchScope: Hashable, Sendable {
   public var match: PatchMatch
   /// The Gateways (`namespace/name`) that `targetRefs` select; nil without references.
   public var gateways: Set<String>?
+  /// The workload's services that `targetRefs` do not select, as indices into `MeshSnapshot.services`; nil if they select none.
   public var exemptServices: Set<Int>? = []
   /// For an isolated tenant's patch, the root namespace, whose filters the patch must not change.
   public var sparedNamespace: String?
@@ -47,9 +48,15 @@ public struct PatchScope: Hashable, Sendable {
   /// Whether the patch must leave a filter or patch alone, because its `id` (`Kind namespace/…`) is in `sparedNamespace`.
   func spares(_ id: String) -> Bool { sparedNamespace.map { id.contains(" \($0)/") } ?? false }
 
+  /// Whether `targetRefs` select the request: an inbound one by its service, and any other by the Gateways that it passes.
   func covers(_ place: PatchedRoute.Place) -> Bool {
-    guard place.site.context == .inbound else { return gateways.map { !$0.isDisjoint(with: place.gateways) } ?? true }
-    return exemptServices.map { place.service.map($0.contains) != true } ?? false
+    guard place.site.context == .inbound else {
+      guard let gateways else { return true }
+      return !gateways.isDisjoint(with: place.gateways)
+    }
+    guard let exemptServices else { return false }
+    guard let service = place.service else { return true }
+    return !exemptServices.contains(service)
   }
 }
 
