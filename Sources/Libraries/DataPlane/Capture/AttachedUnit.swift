@@ -56,6 +56,7 @@ public struct AttachedUnit: Hashable, Sendable {
     isOwnSlice(group) ? all.first { $0.optionsFile.controlGroups.contains(group) } : nil
   }
 
+  /// Whether `attach` made this slice. Its name is then like `system-mesh_reviews.slice`.
   static func isOwnSlice(_ group: ControlGroup) -> Bool {
     group.components.last?.split(separator: "-").last?.hasPrefix("mesh_") == true
   }
@@ -88,6 +89,7 @@ public struct AttachedUnit: Hashable, Sendable {
   private static func nameServicePath(beside dropIn: String) -> String { dropIn.dropLast("conf".count) + "nsswitch" }
 
   private var header: String { "# Written by `mesh-node attach`, removed by `mesh-node detach \(name)`." }
+  /// Whether a drop-in exists at this path that `attach` did not write for this unit.
   public func isForeign(_ path: String) -> Bool { path.hasSuffix(".conf") && SystemFile.text(path)?.contains(header) == false }
 
   /// The paths of the unit's drop-ins, each preceded by that of its optional `nsswitch.conf`.
@@ -98,6 +100,7 @@ public struct AttachedUnit: Hashable, Sendable {
 
   /// The cgroups of the service's socket units that still listen outside its slice.
   public var straySockets: [ControlGroup] {
+    // A drop-in's path is `…/UNIT.d/mesh.conf`.
     let written = writtenPaths.compactMap { $0.split(separator: "/").dropLast().last?.dropLast(".d".count) }
     let names = Set(written + [service.dropLast(Self.suffix.count) + ".socket"]).filter { $0.hasSuffix(".socket") }
     return names.sorted().compactMap { try? ControlGroup("system.slice/\($0)") }.filter { $0.id != nil }
@@ -119,7 +122,8 @@ public struct AttachedUnit: Hashable, Sendable {
     public init() {}
   }
 
-  /// The contents of the files to write, by path.
+  /// The contents of the files to write, by path: a drop-in for each unit concerned, the options file from which the helper
+  /// units read their arguments, and a replacement `nsswitch.conf` if one is needed.
   public func files(_ options: Options) -> [String: String] {
     let slice = slice(below: options.slice)
     let run = ["--cgroup=\(slices(below: options.slice).joined(separator: "/"))"] + options.run
@@ -183,9 +187,10 @@ public struct AttachedUnit: Hashable, Sendable {
       }
     }
     let stem = service.dropLast(Self.suffix.count + (isTemplate ? 1 : 0))
-    let own = "mesh_" + stem.map(escaped).joined()
+    let meshPart = "mesh_" + stem.map(escaped).joined()
     var parts = parent.dropLast(Self.sliceSuffix.count).split(separator: "-").map(String.init)
-    if parts.last != own { parts.append(own) }
+    // If the unit is attached already, `parent` is its own slice.
+    if parts.last != meshPart { parts.append(meshPart) }
     return parts.indices.map { parts[...$0].joined(separator: "-") + Self.sliceSuffix }
   }
 }

@@ -53,6 +53,7 @@ public enum CaptureFeature: CaseIterable, Sendable {
       let nftables = try? Nftables(),
       let listener = try? Listener(on: .ip(.loopback, port: 0)), let port = listener.address.port
     else { return false }
+    // Load a rule that resets connections to a listener in this process's cgroup. If connecting still works, it did not match.
     let chain = Chain("probe", .input, ["iif \"lo\" tcp dport \(port) \(group.match) \(Rule.reset)"])
     let table = PacketTable(name: "mesh_probe_\(getpid())", isOwned: true, chains: [chain])
     guard (try? nftables.run(table.replacement)) != nil else { return false }

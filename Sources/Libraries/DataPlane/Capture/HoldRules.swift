@@ -43,18 +43,21 @@ struct HoldRules: Sendable {
   static let untagDirect: String = "meta priority \(directPriority) meta priority set none"
 
   /// The chains without their queue rules, which `Nftables` appends in the syntax that the kernel supports.
+  ///
+  /// The hooked chain sends each SYN that may be held to `hold`, which selects the group. A group's chain accepts the calls
+  /// that are not redirected, so that only the others reach its queue rule.
   func chains(in family: PacketTable.Family) -> [Chain] {
-    let direct =
+    let unheldDestinations =
       [family == .ip6 ? "::1" : "127.0.0.0/8"]
       + AddressBlock.virtual.filter { $0.family == family.rawValue && !holdsVirtualAddresses }.map { "\($0)" }
     // Skip SYNs that already have a verdict: during a reload they traverse both the old and new process's tables.
     let decided = "\(SYNQueue.Verdict.accept.rawValue)-\(SYNQueue.Verdict.direct.rawValue)"
     // An untracked SYN is an inbound one that is being reinjected.
     let isHeld =
-      "\(Rule.newConnection) \(family) daddr != { \(direct.joined(separator: ", ")) } "
+      "\(Rule.newConnection) \(family) daddr != { \(unheldDestinations.joined(separator: ", ")) } "
       + "meta mark != \(decided) meta priority != \(Self.directPriority) ct state != untracked"
     let selection = groups.map { "\($0.match) goto \($0.chain)" }
-    let own = groups.map { group in
+    let groupChains = groups.map { group in
       let listeners = group.listeners.filter { $0.ip?.isV6 == (family == .ip6) }.compactMap(Rule.match(listener:))
       return Chain(
         group.chain, nil,
@@ -64,6 +67,6 @@ struct HoldRules: Sendable {
     let zones = QueryZones(groups: separatesQueries ? groups : [])
     let rules = [Rule.acceptOpenConnections] + zones.entry + [Self.tagDirect, "\(isHeld) goto hold"]
     let hooked = Chain("untranslated", .beforeConntrack, groups.isEmpty ? [] : rules)
-    return own + [Chain("hold", nil, selection), zones.chain, hooked]
+    return groupChains + [Chain("hold", nil, selection), zones.chain, hooked]
   }
 }

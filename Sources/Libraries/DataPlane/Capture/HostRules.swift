@@ -29,10 +29,12 @@ public struct CapturedWorkload: Hashable, Sendable {
 
   private var group: ControlGroup? { hasProcesses ? settings.guardedGroup : nil }
 
+  /// The inbound connections that are captured.
   var inbound: [InboundScope] {
     scopes(declared: settings.inboundPorts, group.flatMap { InboundScope(listenersOf: $0, settings.exclusions) })
   }
 
+  /// The inbound connections that need mutual TLS: all but those to `exceptions` if `isStrict`, and otherwise only those.
   var strict: [InboundScope] {
     let owned = group.flatMap {
       isStrict
@@ -115,6 +117,7 @@ public struct HostRules: Sendable {
   /// The table of reject rules that must stay in effect while the node is not running.
   var baseTable: PacketTable {
     let closed = workloads.filter(\.settings.failsClosed)
+    // A packet that still has a virtual address here was not redirected, so no node will answer it.
     let virtual = AddressBlock.virtual.flatMap { block in
       ["meta l4proto tcp \(Rule.reset)", "reject"].map { "\(block.family) daddr \(block) \($0)" }
     }
@@ -164,5 +167,6 @@ public struct HostRules: Sendable {
     return Chain("strict", .refusals, only: InboundScope.packets(of: strict), rules)
   }
 
+  /// Whether the node may connect to applications with a client's address, which needs the `ClientAddressRules`.
   private var callsApplications: Bool { hasLeftovers || workloads.contains(where: \.settings.capturesInbound) }
 }

@@ -49,21 +49,21 @@ struct InboundScope: Hashable, Sendable {
   ///
   /// - Parameter address: if set, a declared port matches only at this address or at a wildcard listener. If nil, it matches at any address.
   static func all(
-    of group: ControlGroup?, _ owned: InboundScope?, declared: [UInt16], at address: IPAddress?, _ exclusions: Exclusions
+    of group: ControlGroup?, _ byListener: InboundScope?, declared: [UInt16], at address: IPAddress?, _ exclusions: Exclusions
   )
     -> [InboundScope]
   {
-    var numbered = InboundScope(ports: declared, exclusions)
-    var wildcard: InboundScope?
+    var byNumber = InboundScope(ports: declared, exclusions)
+    var atWildcard: InboundScope?
     if let address {
-      wildcard = numbered
-      wildcard?.kind = .someListeners
-      wildcard?.match += " \(Rule.newConnection) socket wildcard 1"
+      atWildcard = byNumber
+      atWildcard?.kind = .someListeners
+      atWildcard?.match += " \(Rule.newConnection) socket wildcard 1"
       let family: PacketTable.Family = address.isV6 ? .ip6 : .ip
-      numbered?.family = family
-      numbered?.match += " \(family) daddr \(address)"
+      byNumber?.family = family
+      byNumber?.match += " \(family) daddr \(address)"
     }
-    var scopes = [numbered, wildcard, owned].compactMap(\.self)
+    var scopes = [byNumber, atWildcard, byListener].compactMap(\.self)
     for index in scopes.indices { scopes[index].comment = group?.ruleComment ?? "" }
     return scopes
   }
@@ -165,6 +165,7 @@ struct InboundRules: Sendable {
   /// - Parameter family: `dup` exists only in `ip` and `ip6`.
   func missed(in family: PacketTable.Family, reinjects: Bool) -> Chain {
     // A reused four-tuple finds the node's socket in TIME-WAIT, which is transparent, and is then given to the application's listener.
+    // A SYN was missed if its socket is not the node's transparent one, or if DNAT has changed its destination.
     let isMissed = ["socket transparent 0", "ct status dnat"].map { "\(Rule.newConnection) \($0)" }
     // Dropping the original would lose its conntrack entry, which NAT and stateful firewalls need.
     let reinjection = "dup to \(family == .ip6 ? "::1" : "127.0.0.1") device \"lo\" tcp dport set 0 accept"

@@ -43,11 +43,13 @@ public struct NamespaceRules: Equatable, Sendable {
       zip(Self.families, ports).map { "meta nfproto \($0.nfproto) \(match) redirect to :\($1)" }
     }
     var outbound = HoldRules.refusals + [RedirectProbe.rule, "meta mark \(PrivateNetwork.mark) accept"]
-    outbound += Rule.acceptOutbound(exclusions) + datagrams + redirects[0] + redirects[1]
+    let (udpQueries, tcpQueries, calls) = (redirects[0], redirects[1], redirects[2])
+    // DNS queries are redirected before the exemptions for loopback and local addresses, and other calls after them.
+    outbound += Rule.acceptOutbound(exclusions) + datagrams + udpQueries + tcpQueries
     // Exempt local destinations only in containers, because in a private network every address is local.
     let ownCalls = isOfContainer ? ["fib daddr type local accept"] : []
     outbound +=
-      Rule.acceptLoopback + ownCalls + (isOfContainer ? [HoldRules.acceptDirect, Self.otherDatagrams] : []) + redirects[2]
+      Rule.acceptLoopback + ownCalls + (isOfContainer ? [HoldRules.acceptDirect, Self.otherDatagrams] : []) + calls
     let inbound = InboundRules([inbound].compactMap(\.self), v4: Port.inbound[0], v6: Port.inbound[1])
     var chains = [Chain("outbound", .redirect, outbound), inbound.prerouting()]
     if isOfContainer {
@@ -87,6 +89,8 @@ public struct NamespaceRules: Equatable, Sendable {
     byTarget("meta l4proto != tcp ct original zone set") { "\(0x8000 | FNV1a.hash($0.bytes) & 0x7FFF)" }
   }
 
+  /// A rule that completes `statement` with a map from each IPv4 virtual address to the `value` of its target; none if the map
+  /// would be empty.
   private func byTarget(_ statement: String, _ value: (_ target: IPAddress) -> String) -> [String] {
     let entries = datagramTargets.filter { !$0.key.isV6 && !$0.value.isV6 }.map { "\($0.key) : \(value($0.value))" }.sorted()
     return entries.isEmpty ? [] : ["\(statement) ip daddr map { \(entries.joined(separator: ", ")) }"]

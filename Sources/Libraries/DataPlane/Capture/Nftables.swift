@@ -41,6 +41,7 @@ public final class Nftables {
     let places = PacketTable.Family.single.flatMap { family in rules.hold.groups.map { (family: family, group: $0) } }
     let enqueuing =
       hasQueue ? places.map { "add rule \($0.family) \(table) \($0.group.chain) \(Self.enqueue($0.group.queue))\n" } : []
+    // A kernel without `dup` refuses the rules that reinject, so try again without them.
     do { try run(commands + rules.replacement(reinjects: true) + enqueuing.joined()) } catch {
       try run(commands + rules.replacement(reinjects: false) + enqueuing.joined())
     }

@@ -48,6 +48,7 @@ public struct UnitFilters: Sendable {
     denied.contains { $0.contains(address) } && !allowed.contains { $0.contains(address) }
   }
 
+  /// Whether the lists let the service use IPv6 besides loopback: they allow an IPv6 block, or do not deny all of IPv6.
   private var usesIPv6: Bool {
     allowed.contains { $0.address.count == 16 && $0.address != Self.loopbackV6 }
       || !denied.contains { $0.address.count == 16 && $0.bits == 0 }
@@ -78,6 +79,7 @@ public struct UnitFilters: Sendable {
     "\(setting) forbids loopback, which captured calls and DNS queries pass; \(remedy), after which it \(loss)"
   }
 
+  /// Names the units that have a setting, as in `IPAddressDeny= of a.service and b.slice`; nil if none has it.
   private func place(of setting: Substring) -> String? {
     let names = units.filter { !$0[setting].isEmpty }.map { $0["Id"] }
     return names.isEmpty ? nil : "\(setting)= of \(names.joined(separator: " and "))"

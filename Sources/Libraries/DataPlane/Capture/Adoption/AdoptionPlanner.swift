@@ -31,16 +31,16 @@ public struct AdoptionPlanner {
       }
     }
     let projects = ProjectAdoption(survey: survey, wishes: wishes)
-    let ofProjects = chosen.filter(projects.isAttachedWithProject)
+    let projectMembers = chosen.filter(projects.isAttachedWithProject)
     chosen.removeAll(where: projects.isAttachedWithProject)
-    var taken = Set(survey.workloads.filter { $0.node == survey.node }.map(\.app)).union(wishes.names.values)
+    var takenNames = Set(survey.workloads.filter { $0.node == survey.node }.map(\.app)).union(wishes.names.values)
     let steps = chosen.map { program in
-      let name = name(of: program, among: chosen, taken: taken)
-      taken.insert(name.text)
+      let name = name(of: program, among: chosen, taken: takenNames)
+      takenNames.insert(name.text)
       return step(for: program, as: name.text, warnings: name.warnings)
     }
     plan.steps = steps.sorted { (Self.rank($0), $0.program) < (Self.rank($1), $1.program) }
-    projects.add(ofProjects, to: &plan)
+    projects.add(projectMembers, to: &plan)
     plan.warnings = survey.gaps
     plan.floatingAddresses = survey.floatingAddresses.map { "\($0)" }.sorted()
     plan.warnings += plan.floatingAddresses.map {
@@ -90,6 +90,8 @@ public struct AdoptionPlanner {
 
   private func isNamed(_ program: Program) -> Bool { wishes.only.contains(where: program.isCalled) }
 
+  /// Why a program is not adopted; nil if it is. Naming a program overrides only the last reasons, which are guesses that it
+  /// should not join the mesh or would gain nothing by it.
   private func reasonToSkip(_ program: Program) -> String? {
     let software = KnownSoftware(program)
     if program.isAttached { return "is attached already" }
@@ -113,7 +115,8 @@ public struct AdoptionPlanner {
       return "belongs to the host, which must not depend on the mesh"
         + (open.isEmpty ? "" : "; port \(Self.list(open)) stays open")
     }
-    if program.kind != .service || !ports(of: program).offered.isEmpty || !program.servers.isEmpty { return nil }
+    let isQuietService: Bool = program.kind == .service && ports(of: program).offered.isEmpty && program.servers.isEmpty
+    guard isQuietService else { return nil }
     if software.isDataStore { return "listens on loopback only, where no call passes the mesh" }
     let mayCall = program.isLocal || software.runsJobs || !program.listeners.isEmpty
     return mayCall ? nil : "has no port and no connection; if it makes calls: mesh-node adopt \(program.attachName)"
@@ -160,6 +163,7 @@ public struct AdoptionPlanner {
     var onLoopback: [UInt16] = []
   }
 
+  /// Chooses the one address at which a program is registered, and the ports that it offers there.
   private func ports(of program: Program) -> Ports {
     func numbers(_ isWanted: (IPAddress) -> Bool) -> Set<UInt16> {
       Set(program.listeners.filter { $0.ip.map(isWanted) == true }.compactMap(\.port))
@@ -199,12 +203,13 @@ public struct AdoptionPlanner {
     let addresses = offered.isEmpty ? [] : lookUp(name)
     let isHostName = name == host && !offered.isEmpty
     let leadsElsewhere = !addresses.isEmpty && !addresses.contains(where: survey.isOwn)
-    let today = isHostName ? "is this host's name" : "is the site's name of \(Self.list(addresses.map { "\($0)" }))"
+    let currentMeaning = isHostName ? "is this host's name" : "is the site's name of \(Self.list(addresses.map { "\($0)" }))"
     if wished == nil, isHostName || leadsElsewhere {
-      warnings.append("\(name) \(today), so the service has another; to take it over: --name \(program.attachName)=\(name)")
+      warnings.append(
+        "\(name) \(currentMeaning), so the service has another; to take it over: --name \(program.attachName)=\(name)")
       name = ServiceName.made(of: "\(name)-\(isHostName ? "service" : host)")
     } else if leadsElsewhere {
-      warnings.append("\(name) \(today): captured programs that call it come to this service instead")
+      warnings.append("\(name) \(currentMeaning): captured programs that call it come to this service instead")
     } else if isHostName || !addresses.isEmpty {
       let ports = Self.list(offered.map { "\($0)" })
       warnings.append("\(name) is a name of this host: for captured programs it leads to \(ports) only, and to no other port")
@@ -215,11 +220,11 @@ public struct AdoptionPlanner {
       number += 1
       name = "\(base)-\(number)"
     }
-    let others = Set(survey.workloads.filter { $0.app == name && $0.node != survey.node }.map(\.node)).sorted()
-    if !others.isEmpty {
+    let otherNodes = Set(survey.workloads.filter { $0.app == name && $0.node != survey.node }.map(\.node)).sorted()
+    if !otherNodes.isEmpty {
       let shares = offered.isEmpty ? "its identity" : "its identity, and the calls to that name"
       warnings.append(
-        "shares \(shares) with \(name) of \(Self.list(others)); to keep them apart: --name \(program.attachName)=NAME")
+        "shares \(shares) with \(name) of \(Self.list(otherNodes)); to keep them apart: --name \(program.attachName)=NAME")
     }
     return (name, warnings)
   }
@@ -231,6 +236,7 @@ public struct AdoptionPlanner {
 
   // MARK: Steps
 
+  /// Builds the `mesh-node attach` command for a program, with the warnings that the operator should read first.
   private func step(for program: Program, as name: String, warnings: [String]) -> AdoptionPlan.Step {
     let software = KnownSoftware(program)
     let found = ports(of: program)
@@ -258,8 +264,10 @@ public struct AdoptionPlanner {
     }
     let exposures = program.kind == .container ? [] : exposures(of: program, at: found.address)
     arguments += program.kind == .container ? PortExposure.argumentsForContainers : exposures.flatMap { $1.arguments(for: $0) }
+    // Give each warning about exposure once, with all the ports that it concerns.
     let remarks = exposures.flatMap { port, exposure in exposure.warnings.map { ($0, ["\(port)"]) } }
-    warnings += Dictionary(remarks, uniquingKeysWith: +).map { "port \($0.value.joined(separator: ", ")) \($0.key)" }.sorted()
+    let portsByWarning: [String: [String]] = Dictionary(remarks, uniquingKeysWith: +)
+    warnings += portsByWarning.map { "port \($0.value.joined(separator: ", ")) \($0.key)" }.sorted()
     arguments += wishes.options + (program.kind == .container ? [] : ["--now"])
     let probed = program.kind == .service && !software.isProxy ? ports.filter { $0.protocol == "auto" } : []
     return AdoptionPlan.Step(
@@ -276,6 +284,7 @@ public struct AdoptionPlanner {
       let ports = Set(open.compactMap(\.port)).subtracting(found.map(\.0)).sorted()
       found += zip(ports, probe(ports.map { .ip(address, port: $0) }))
     }
+    // Each closed port takes a label of the workload, so only the first `labelsMax` of them can be marked as closed.
     for index in found.indices.filter({ found[$0].1.isClosedToAllNodes }).dropFirst(PortExposure.labelsMax) {
       found[index].1.isClosedToAllNodes = false
     }

@@ -13,7 +13,9 @@ struct KnownSoftware {
   /// Whether the name is one of the words, optionally followed by a version or more words: `tomcat10`, `redis-server`.
   private func isOne(of words: String) -> Bool {
     words.split(whereSeparator: \.isWhitespace).contains { word in
-      stem.hasPrefix(word) && stem.dropFirst(word.count).first?.isLetter != true
+      guard stem.hasPrefix(word) else { return false }
+      let continuesWord: Bool = stem.dropFirst(word.count).first?.isLetter == true
+      return !continuesWord
     }
   }
 

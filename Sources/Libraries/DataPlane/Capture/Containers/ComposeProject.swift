@@ -74,11 +74,13 @@ public struct ComposeProject: Sendable {
   public static func aliases(of container: EngineContainer) -> [String] {
     guard !isOneOff(container) else { return [] }
     let written = service(of: container)
-    let generated = ["-", "_"].map { [container.project ?? "", written, ""].joined(separator: $0).lowercased() }
+    // Compose names a replica `PROJECT-SERVICE-1`, or `PROJECT_SERVICE_1` in older versions.
+    let replicaPrefixes = ["-", "_"].map { [container.project ?? "", written, ""].joined(separator: $0).lowercased() }
     let names = Set(([written] + container.extras.aliases).map { $0.lowercased() }).filter { name in
       let isID = name.count == 12 && name.allSatisfy(\.isHexDigit)
       guard name.utf8.count <= Self.aliasBytesMax, !name.contains("=") else { return false }
-      return !isID && !generated.contains { name.hasPrefix($0) && name.dropFirst($0.count).allSatisfy(\.isNumber) }
+      let isReplicaName = replicaPrefixes.contains { name.hasPrefix($0) && name.dropFirst($0.count).allSatisfy(\.isNumber) }
+      return !isID && !isReplicaName
     }
     return Array(names.subtracting([meshService(of: container)]).sorted().prefix(CaptureLimits.aliasesMax))
   }
@@ -87,8 +89,8 @@ public struct ComposeProject: Sendable {
   public func arguments(for container: EngineContainer) -> [String] {
     let service = Self.meshService(of: container)
     // Containers also inherit a free-form `version` label from their image, so accept only values such as `v1`.
-    let usual = container.labels["version"].flatMap { $0.first == "v" && ServiceName.made(of: $0) == $0 ? $0 : nil }
-    let version = container.labels[ComposeLabel.version] ?? usual ?? "v1"
+    let plainVersion = container.labels["version"].flatMap { $0.first == "v" && ServiceName.made(of: $0) == $0 ? $0 : nil }
+    let version = container.labels[ComposeLabel.version] ?? plainVersion ?? "v1"
     return ["--service=\(service)", "--service-account=\(service)", "--version=\(version)"]
       + ports(of: container).map { "--port=\($0)" }
   }

@@ -30,8 +30,9 @@ public struct ContainerGuard: Sendable {
   ///
   /// - Parameter interfaces: the indexes of the admitted interfaces. Unlike names and addresses, indexes are not reused.
   func gate(admitting interfaces: Set<UInt32>) -> PacketTable {
-    let known = interfaces.isEmpty ? "" : "oif != { \(interfaces.sorted().map(String.init).joined(separator: ", ")) } "
-    let rules = ports.isEmpty ? [] : ["tcp dport \(Rule.set(ports)) \(Rule.newConnection) oifname \"veth*\" \(known)drop"]
+    let unlessAdmitted = interfaces.isEmpty ? "" : "oif != { \(interfaces.sorted().map(String.init).joined(separator: ", ")) } "
+    let rules =
+      ports.isEmpty ? [] : ["tcp dport \(Rule.set(ports)) \(Rule.newConnection) oifname \"veth*\" \(unlessAdmitted)drop"]
     return PacketTable(family: .bridge, name: tableName, isOwned: false, chains: [Chain("gate", .bridgePorts, rules)])
   }
 

@@ -63,6 +63,7 @@ public enum ContainerSelector: Hashable, Sendable, CustomStringConvertible {
     return Label(key: String(parts[0]), value: String(parts[1]))
   }
 
+  /// Decodes what `instance` has encoded.
   init(instance: String) throws(CaptureError) {
     if instance.contains("::") {
       let texts = instance.replacing("::", with: "=").split(separator: ":2c")
@@ -74,7 +75,8 @@ public enum ContainerSelector: Hashable, Sendable, CustomStringConvertible {
     }
   }
 
-  /// The selector encoded for use in unit and file names. Container names cannot contain a colon.
+  /// The selector encoded for use in unit and file names. Container names cannot contain a colon, so a colon marks the other
+  /// forms: `PROJECT:compose`, and `KEY::VALUE` for a label, with `:2c` between labels and `:2f` for a slash.
   var instance: String {
     switch self {
     case .name(let name): name

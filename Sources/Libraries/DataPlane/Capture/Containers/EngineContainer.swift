@@ -215,7 +215,8 @@ public struct EngineContainer: Sendable, Codable {
     details.hostConfig = hostConfig
     self.init(name: String((stored.name ?? "").drop { $0 == "/" }), labels: stored.config?.labels ?? [:], details)
     self.process = process
-    condition = (stored.config?.healthCheck?.test?.first ?? "NONE") == "NONE" ? nil : .starting
+    let hasHealthCheck: Bool = (stored.config?.healthCheck?.test?.first ?? "NONE") != "NONE"
+    condition = hasHealthCheck ? .starting : nil
   }
 
   private static func bindings(in table: [String: [[String: String]]?]?) -> [Binding] {
@@ -244,8 +245,9 @@ public struct EngineContainer: Sendable, Codable {
   /// `published` at an address of the host. Docker 26 can choose a host port for IPv6 that another container has for IPv4.
   public func published(at address: IPAddress) -> [UInt16: UInt16] {
     let ofFamily = publishedByFamily?[address.isV6 ? "::" : "0.0.0.0"] ?? [:]
-    let covered = Set(ofFamily.values)
-    return published.filter { !covered.contains($0.value) }.merging(ofFamily) { $1 }
+    // The bindings of the address's family replace all others of the same container ports.
+    let containerPortsOfFamily = Set(ofFamily.values)
+    return published.filter { !containerPortsOfFamily.contains($0.value) }.merging(ofFamily) { $1 }
   }
 
   /// The container ports that are published on all addresses of the host, or on one that is not local.
@@ -259,8 +261,8 @@ public struct EngineContainer: Sendable, Codable {
   /// Whether the signal stops the container. Others, such as SIGHUP for nginx, leave it in service.
   public func isStopped(by signal: Int32) -> Bool {
     let named = ["HUP": SIGHUP, "INT": SIGINT, "QUIT": SIGQUIT, "USR1": SIGUSR1, "USR2": SIGUSR2, "WINCH": SIGWINCH]
-    let own = stopSignal.flatMap { Int32($0) ?? named[String($0.uppercased().trimmingPrefix("SIG"))] }
-    return [own, SIGTERM, SIGKILL].contains(signal)
+    let configured = stopSignal.flatMap { Int32($0) ?? named[String($0.uppercased().trimmingPrefix("SIG"))] }
+    return [configured, SIGTERM, SIGKILL].contains(signal)
   }
 
   /// Whether the container shares the network namespace of another container.
@@ -270,7 +272,8 @@ public struct EngineContainer: Sendable, Codable {
   ///
   /// - Parameter wasHealthy: true if this process has passed the engine's check before. It then stays ready until a probe fails or it is paused.
   public func condition(wasHealthy: Bool) -> Condition? {
-    wasHealthy && condition != .paused && !extras.hasFailedProbe ? nil : condition
+    let staysReady: Bool = wasHealthy && condition != .paused && !extras.hasFailedProbe
+    return staysReady ? nil : condition
   }
 
   /// Its name as a workload.
@@ -306,6 +309,9 @@ extension [EngineContainer] {
   /// One running container per network namespace, to become its workload: the namespace's owner, or else the first.
   public var oneForEachNetwork: [EngineContainer] {
     var seen: Set<NetworkNamespace> = []
-    return ownersFirst.filter { $0.network.map { seen.insert($0).inserted } == true }
+    return ownersFirst.filter { container in
+      guard let network = container.network else { return false }
+      return seen.insert(network).inserted
+    }
   }
 }

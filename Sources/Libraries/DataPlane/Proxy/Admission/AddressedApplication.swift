@@ -30,7 +30,7 @@ final class AddressedCall {
 /// Caches the kernel's view of which addresses are local. Listing interface addresses is not enough, since routes can make whole
 /// networks local.
 struct HostAddresses {
-  private var known: [IPAddress: (isOwn: Bool, until: Instant)] = [:]
+  private var ownership: [IPAddress: (isOwn: Bool, until: Instant)] = [:]
   /// The cached source address for calls to virtual addresses, keyed by whether it is IPv6.
   private var virtualSources: [Bool: (address: IPAddress?, until: Instant)] = [:]
 
@@ -68,10 +68,10 @@ struct HostAddresses {
   }
 
   private mutating func contains(_ address: IPAddress, at now: Instant) -> Bool {
-    if let last = known[address], now < last.until { return last.isOwn }
-    if known.count >= ProxyLimits.hostAddresses { known.removeAll(keepingCapacity: true) }
-    let isOwn = address.isLentToPrograms
-    known[address] = (isOwn, now + ProxyLimits.hostAddressKnownFor)
+    if let last = ownership[address], now < last.until { return last.isOwn }
+    if ownership.count >= ProxyLimits.hostAddresses { ownership.removeAll(keepingCapacity: true) }
+    let isOwn = address.isBindable
+    ownership[address] = (isOwn, now + ProxyLimits.hostAddressKnownFor)
     return isOwn
   }
 }
@@ -102,7 +102,7 @@ public struct LocalApplications {
 
 extension IPAddress {
   /// Whether the address belongs to this host, as shown by binding a socket to it.
-  fileprivate var isLentToPrograms: Bool {
+  fileprivate var isBindable: Bool {
     do throws(SystemError) { _ = try DatagramSocket(boundTo: .ip(self, port: 0)) } catch { return false }
     return true
   }

@@ -84,8 +84,8 @@ final class AdmissionPipeline {
     of policies: InboundPolicies? = nil, filters: SelectedFilters? = nil
   ) -> Bool {
     let pipeline: AdmissionPipeline
-    if let own = subject.pipeline {
-      pipeline = own
+    if let existing = subject.pipeline {
+      pipeline = existing
       pipeline.point = point
     } else {
       pipeline = AdmissionPipeline(at: point)
@@ -97,6 +97,7 @@ final class AdmissionPipeline {
     return pipeline.advance(subject)
   }
 
+  /// Runs the remaining steps until one refuses or pauses. Returns true if all have passed.
   private func advance(_ subject: some AdmissionSubject) -> Bool {
     while let step = cursor.steps.first {
       switch subject.run(step, in: self) {
@@ -128,12 +129,15 @@ final class AdmissionPipeline {
     subject.send(check)
   }
 
+  /// Continues after a service has answered. The cursor stays at the step that asked, so that step runs again: it asks its
+  /// next authorizer, or goes on with what the answer has left in the findings.
   private func answered(
     _ question: PendingCheck.Question, with verdict: AuthorizerVerdict, about subject: some AdmissionSubject
   ) {
     switch verdict {
     case .goesOn(let changes):
       subject.apply(changes, at: point.kind)
+      // An authorizer with `clearsRoute` makes a gateway route the changed request again, which may itself end in a refusal.
       if case .authorizer(let authorizer, _, _) = question, authorizer.clearsRoute, changes.changesRequest,
         case .gateway = point.kind, let exchange = subject.routedRequest,
         let refusal = GatewayRouting.routeAgain(exchange, self)
@@ -143,6 +147,7 @@ final class AdmissionPipeline {
       if let number = question.authorizerNumber { cursor.authorizer = number + 1 }
       resume(subject)
     case .refused(var refusal):
+      // Name the CUSTOM policy whose authorizer has denied the call.
       if cursor.steps.first == .externalAuthorization, let policies, let number = question.authorizerNumber, refusal.isDenial {
         withCall(of: subject) { policies.attribute(&refusal, toAuthorizer: number, of: $0) }
       }
@@ -181,9 +186,12 @@ final class AdmissionPipeline {
     var ends = subject.ends
     switch point {
     case .gateway(let index):
-      if subject.pipeline?.cursor.steps.contains(.callRecord) == true {
+      // The step `callRecord` records a call that passes. If that step is still ahead, the refusal must record the call.
+      let isCallUnrecorded: Bool = subject.pipeline?.cursor.steps.contains(.callRecord) == true
+      if isCallUnrecorded {
         subject.recordCall(atGateway: index, isRefused: refusal.isDenial)
       }
+      // The call has ended at the gateway, so the refusal is not counted for the destination.
       ends.target = nil
       ends.service = nil
     case .workload: subject.inboundAdmission?.refuse(with: refusal)
@@ -200,6 +208,7 @@ final class AdmissionPipeline {
   ///
   /// - Parameter refusal: nil if the policies allow the call.
   func trace(_ refusal: Admission.Refusal?, of subject: some AdmissionSubject) {
+    // Audit and dry-run policies trace every call. Otherwise only refusals are traced, and only if there is an audit log.
     guard let policies, policies.leavesTrace || (refusal != nil && subject.worker.state.options.auditLog != nil) else { return }
     let place = DecisionTrace.Place(point, calledBy: subject.sourceLocal)
     let trace = withCall(of: subject) { DecisionTrace(refusal?.denial, by: policies, of: $0, at: place, subject.worker) }

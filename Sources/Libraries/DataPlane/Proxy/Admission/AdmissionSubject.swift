@@ -126,15 +126,17 @@ extension AdmissionSubject {
       self, at: EnforcementPoint(.egress(egress), in: state), through: egress.policies.steps, of: egress.policies)
   }
 
-  /// - Parameter own: the serving state that `target` indexes into.
-  @inline(__always) fileprivate func admit(to target: InboundTarget, in own: ServingState, filters: SelectedFilters?) -> Bool {
-    let policies = own.policies(at: target)
+  /// - Parameter targetState: the serving state that `target` indexes into.
+  @inline(__always) fileprivate func admit(to target: InboundTarget, in targetState: ServingState, filters: SelectedFilters?)
+    -> Bool
+  {
+    let policies = targetState.policies(at: target)
     var steps = policies?.steps ?? AdmissionSteps()
     if target.cluster != nil { steps.insert(.applicationLimits) }
     if let filters { steps.formUnion(filters.steps) }
     return steps.isEmpty
       || AdmissionPipeline.admit(
-        self, at: EnforcementPoint(.workload(target), in: own), through: steps, of: policies, filters: filters)
+        self, at: EnforcementPoint(.workload(target), in: targetState), through: steps, of: policies, filters: filters)
   }
 
   /// Releases the limits and counters that the request or connection holds at a local workload.
@@ -154,15 +156,16 @@ extension RequestSubject {
   /// The only entry point for requests into a local workload, from any port or hop. It runs after rewrites and endpoint
   /// selection. Always call `endInboundAdmission` afterwards, even after a refusal.
   func admit(to target: InboundTarget, by addressed: AddressedCall?) -> Bool {
-    let own = target.isNew ? worker.state : state
+    let targetState = target.isNew ? worker.state : state
     ForwardedClientCert.tell(of: downstream, sourceLocal, to: target, in: &head, worker, state)
-    inboundAdmission = InboundAdmission(target, addressed, in: own)
-    if state.traces || own.traces, let span = worker.spans.beginServerSpan(&head, at: target, of: own) {
+    inboundAdmission = InboundAdmission(target, addressed, in: targetState)
+    if state.traces || targetState.traces, let span = worker.spans.beginServerSpan(&head, at: target, of: targetState) {
       inboundAdmission?.span = span
     }
     return admit(
-      to: target, in: own,
-      filters: own.filters == nil ? nil : SelectedFilters(forRequestTo: target, isTLS: hasIdentity, in: own, on: worker))
+      to: target, in: targetState,
+      filters: targetState.filters == nil
+        ? nil : SelectedFilters(forRequestTo: target, isTLS: hasIdentity, in: targetState, on: worker))
   }
 
   /// Reacquires the application's limits for an admitted request that released them while waiting for a connection.
@@ -184,8 +187,8 @@ extension ConnectionSubject {
   /// The only entry point for opaque connections into a local workload. Always call `endInboundAdmission` afterwards, even after
   /// a refusal.
   func admit(to target: InboundTarget, by addressed: AddressedCall?) -> Bool {
-    let own = target.isNew ? worker.state : state
-    inboundAdmission = InboundAdmission(target, addressed, in: own)
-    return admit(to: target, in: own, filters: nil)
+    let targetState = target.isNew ? worker.state : state
+    inboundAdmission = InboundAdmission(target, addressed, in: targetState)
+    return admit(to: target, in: targetState, filters: nil)
   }
 }

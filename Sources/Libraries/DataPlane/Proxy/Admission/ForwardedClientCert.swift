@@ -24,7 +24,10 @@ enum ForwardedClientCert {
     case .sanitize: head.headers.remove(.forwardedClientCert)
     case nil, .undefined, .appendForward, .sanitizeSet:
       guard let element = element(of: caller, source, for: target, worker, state) else { return }
-      guard mode != .sanitizeSet, head.headers.contains(.forwardedClientCert) else { return head.headers.set(element) }
+      guard mode != .sanitizeSet, head.headers.contains(.forwardedClientCert) else {
+        head.headers.set(element)
+        return
+      }
       let before = head.headers.joined(.forwardedClientCert)
       head.headers.set(Names.forwardedClientCert, before.isEmpty ? element.value : before + [ASCII.comma] + element.value)
     }
@@ -40,13 +43,14 @@ enum ForwardedClientCert {
   private static func element(
     of caller: DownstreamConnectionInfo?, _ source: Int?, for target: InboundTarget, _ worker: Worker, _ state: ServingState
   ) -> HeaderLine? {
-    if let known = caller?.cache.forwardedCertificate, known.generation == state.generation,
-      known.localWorkload == target.localWorkload, !target.isNew
+    if let cached = caller?.cache.forwardedCertificate, cached.generation == state.generation,
+      cached.localWorkload == target.localWorkload, !target.isNew
     {
-      return known.line
+      return cached.line
     }
-    let own = (target.isNew ? worker.state : state).snapshot.localWorkloads[target.localWorkload].identity
-    var text = "By=\(own)"
+    let serverIdentity = (target.isNew ? worker.state : state).snapshot.localWorkloads[target.localWorkload].identity
+    // The element is `By=SERVER;Hash=HEX;Subject="";URI=CALLER`, without the parts that are unknown or switched off.
+    var text = "By=\(serverIdentity)"
     if let hash = caller?.peer?.certificateHash ?? state.certificateHash(ofLocal: source) { text += ";Hash=\(hash)" }
     // A workload's certificate has no subject.
     let details = (target.isNew ? worker.state : state).manager(at: target).defaults.headers.certificateDetails

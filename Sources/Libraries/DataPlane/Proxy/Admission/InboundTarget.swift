@@ -63,6 +63,7 @@ struct InboundTargets: Sendable {
   /// Maps each SNI name on the mesh port to the index of its local workload.
   private(set) var names: [(key: [UInt8], value: Int)] = []
 
+  /// Makes a target of each port of each local workload, and indexes it by workload, by SNI name and by address.
   init(_ snapshot: MeshSnapshot) {
     var named: [(key: [UInt8], value: InboundTarget)] = []
     for (index, workload) in snapshot.localWorkloads.enumerated() {
@@ -94,6 +95,7 @@ struct InboundTargets: Sendable {
           datagrams.isAmbiguous = services.count > 1
           udp[Array(Endpoint.MeshRoute.udpPrefix.utf8) + Self.serverName(port.port, facts)] = datagrams
         }
+        // The application is found at its registered address, and at the one to which a Sidecar leads the port.
         for (address, port) in [(workload.address, port.port), (place?.address ?? "", place?.port ?? 0)] {
           guard let place = SocketAddress(endpoint: address, port: port) else { continue }
           byAddress[Self.normal(place)] = target

@@ -40,7 +40,8 @@ final class PendingCheck {
     }
   }
 
-  /// How many body bytes must be buffered before the check is sent, unless the body is shorter.
+  /// How many body bytes must be buffered before the check is sent, unless the body is shorter. If the body must not be
+  /// truncated, one byte beyond the limit shows that it is too long.
   var bodyBytesWanted: Int { bodyTerms.map { $0.bytesMax + ($0.allowsPart ? 0 : 1) } ?? 0 }
 
   /// - Parameter head: nil for a connection.
@@ -101,6 +102,7 @@ final class PendingCheck {
       }
     }
     if call != nil { return }
+    // The call could not be made. Report that in a later turn of the loop, as `completion` requires.
     let asking = point.state.snapshot.localWorkloads[local]
     let authorizerExists = cluster != nil || asking.calledServices[authorizer.service] != nil
     let verdict = authorizerExists ? AuthorizerVerdict(nil, of: authorizer) : .nobody(authorizer)
@@ -133,14 +135,14 @@ final class PendingCheck {
 
   private func checkRequest(_ http: CheckRequest.HTTP?, about subject: some AdmissionSubject) -> CheckRequest {
     let facts = point.call(nil, of: subject, claims: nil).facts
-    var own: PeerIdentity?
+    var serverIdentity: PeerIdentity?
     if case .workload(let target) = point.kind, facts.peer != nil {
-      own = point.state.localPeers[target.localWorkload].identity
+      serverIdentity = point.state.localPeers[target.localWorkload].identity
     }
     let now = wallClockMilliseconds()
     return CheckRequest(
       source: CheckRequest.Peer(facts.sourceAddress, subject.downstream?.address.port, facts.peer),
-      destination: CheckRequest.Peer(facts.destinationAddress, facts.destinationPort, own), http: http,
+      destination: CheckRequest.Peer(facts.destinationAddress, facts.destinationPort, serverIdentity), http: http,
       serverName: facts.serverName, time: (now / 1000, UInt32(now % 1000) * 1_000_000))
   }
 }

@@ -24,6 +24,7 @@ enum Reauthorization {
   private struct Passage {
     var point: EnforcementPoint
     var policies: InboundPolicies
+    /// The policies that admitted the stream here; nil if there were none, or if they are unknown.
     var before: InboundPolicies?
     var request: RequestHead?
     var claims: VerifiedClaims?
@@ -61,6 +62,7 @@ enum Reauthorization {
       passage.point.call(
         passage.request.map { InboundRequest($0) }, of: stream, claims: passage.policies.trusted(passage.claims))
     }
+    // A new external authorizer ends only long-lived streams.
     guard var refusal = passage.policies.refusal(ofAdmittedBy: passage.before, call),
       refusal.denial?.action != .custom || stream.isLongLived
     else { return nil }
@@ -78,11 +80,12 @@ enum Reauthorization {
     else { return nil }
     let request = stream.requestAtGateway
     if let request {
-      guard let own = policies.policies(for: request, on: nil, at: new.snapshot.gateways[index], isHTTPS: request.isHTTPS)
+      guard
+        let routePolicies = policies.policies(for: request, on: nil, at: new.snapshot.gateways[index], isHTTPS: request.isHTTPS)
       else {
         return nil
       }
-      policies = own
+      policies = routePolicies
     }
     return Passage(
       point: EnforcementPoint(.gateway(index), in: new), policies: policies,
@@ -94,9 +97,10 @@ enum Reauthorization {
     guard let inbound = stream.inboundAdmission, let local = inbound.localWorkload(in: new) else { return nil }
     var target = inbound.target
     let service = target.isNew || target.isAmbiguous ? nil : target.service
-    let same = service.flatMap { new.snapshot.index(ofService: $0, in: stream.state.snapshot) }
-    guard let policies = new.policies[local]?.policies(forService: same) else { return nil }
+    let serviceInNewState = service.flatMap { new.snapshot.index(ofService: $0, in: stream.state.snapshot) }
+    guard let policies = new.policies[local]?.policies(forService: serviceInNewState) else { return nil }
     let before = target.isNew ? nil : stream.state.policies(at: target)
+    // From here on, the target's workload index refers to the new state.
     target.isNew = true
     target.localWorkload = local
     return Passage(

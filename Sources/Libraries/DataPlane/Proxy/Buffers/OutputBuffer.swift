@@ -28,6 +28,7 @@ struct OutputBuffer {
     let written = bytes.withUnsafeBytes {
       stream.writePlain(UnsafeRawBufferPointer(rebasing: $0[sent...]), UnsafeRawBufferPointer(body))
     }
+    // `written` counts the pending bytes first, and then those of `body`.
     let rest = UnsafeBufferPointer(rebasing: body[max(0, written - pending)...])
     if written >= pending { removeAll() } else { sent += written }
     isBlocked = !rest.isEmpty

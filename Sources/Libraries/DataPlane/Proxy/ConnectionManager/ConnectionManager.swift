@@ -107,6 +107,7 @@ final class ConnectionManager: Sendable {
     let extraBytes = limits.headBytes - usual.headBytes
     let extraFields = limits.fields - usual.fields
     if isMesh {
+      // HTTP/2 counts 32 bytes of overhead for each field (RFC 9113 6.5.2).
       http2.message.headBytes += max(0, extraBytes) + max(0, extraFields) * 32
       http2.message.fields += max(0, extraFields)
     } else {
@@ -115,6 +116,7 @@ final class ConnectionManager: Sendable {
       http2.streamWindow = patches.streamWindow ?? http2.streamWindow
       http2.connectionWindow = patches.connectionWindow ?? http2.connectionWindow
     }
+    // Allow one more CONTINUATION frame for each half frame by which the head may exceed the usual limit between nodes.
     http2.continuations += max(0, http2.message.headBytes - HTTP2Limits.mesh.message.headBytes) / (HTTP2Limits.frameBytes / 2)
     return http2
   }

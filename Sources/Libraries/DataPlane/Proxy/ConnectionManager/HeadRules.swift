@@ -38,6 +38,8 @@ struct HeadRules {
     return hasSome && action == .reject ? MessageError(.underscoreInName) : nil
   }
 
+  /// Applies the patched rules for escaped slashes, dot segments and repeated slashes. Returns a refusal or a redirect if the
+  /// request cannot go on.
   private func normalisePath(of head: inout RequestHead, isGRPC: Bool) -> ProxyReply? {
     let action = manager.patches.escapedSlashes
     guard action != .keep || manager.patches.normalizesPath || manager.patches.mergesSlashes,

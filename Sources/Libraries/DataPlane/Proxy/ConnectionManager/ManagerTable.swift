@@ -4,7 +4,9 @@ import SnapshotModel
 /// The connection managers of this node's listeners in one state.
 final class ManagerTable: Sendable {
   private struct Ports {
+    /// The manager of the ports that no patch names.
     let others: ConnectionManager
+    /// The managers of the ports that patches name.
     var named: [UInt16: ConnectionManager] = [:]
     /// The manager for a connection on which each request names its own destination port.
     var shared: ConnectionManager
@@ -27,7 +29,12 @@ final class ManagerTable: Sendable {
       return manager
     }
 
+    /// The managers of one workload's ports in one direction.
+    ///
+    /// - Parameter parsed: the lowest limits of the parser. If it is nil, `shared` gets the largest limits of any named port,
+    ///   since a request is parsed before its port is known.
     mutating func ports(_ patches: [MatchedSettings], parsed: MeshHopSettings?, at site: (UInt16) -> PatchSite) -> Ports {
+      // No patch names port 0, so it gets the settings that hold for every port.
       let settings = patches.settings(at: site(0))
       let others = manager(settings, parsed: parsed)
       var ports = Ports(others: others, shared: others)

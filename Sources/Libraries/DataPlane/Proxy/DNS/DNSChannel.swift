@@ -51,9 +51,11 @@ final class DNSChannel: EventHandler {
     let channel: DNSChannel
     let name: String
     let answer: (DNSAnswer) -> Void
-    /// After an empty result: the address families that were queried again, and their outcome.
+    /// After an empty result, IPv4 and IPv6 are each queried again. This counts how many of the two queries have ended.
     var confirmed = 0
+    /// Whether all of those queries were answered with "no such address".
     var isDenied = true
+    /// The shortest negative TTL in their answers.
     var life: Duration?
 
     init(_ channel: DNSChannel, _ name: String, _ answer: @escaping (DNSAnswer) -> Void) {
@@ -105,6 +107,9 @@ final class DNSChannel: EventHandler {
     }
   }
 
+  /// Notes the outcome for one address family, and ends the query after the second.
+  ///
+  /// - Parameter seconds: the negative TTL; below zero if the answer has none.
   private func confirmed(_ query: Query, _ isDenied: Bool, seconds: Int) {
     query.confirmed += 1
     query.isDenied = query.isDenied && isDenied

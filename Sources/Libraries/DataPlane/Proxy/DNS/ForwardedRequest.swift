@@ -13,8 +13,10 @@ final class ForwardedRequest: TimerHandler {
   fileprivate let worker: Worker
   /// The container network from which the query is sent; nil sends it from the host.
   fileprivate let network: PrivateNetwork?
+  /// The record type of the query; nil if the message is no ordinary query, such as a DNS UPDATE.
   private let kind: DNSRecord.Kind?
-  private var then: NameResponder.Send?
+  /// Hands a response to the application; nil once the last one has been sent.
+  private var respond: NameResponder.Send?
   private var unasked: ArraySlice<SocketAddress> = []
   private var attempts: [ServerAttempt] = []
   /// The most recent error response from a server that declined to answer the query.
@@ -31,7 +33,7 @@ final class ForwardedRequest: TimerHandler {
     self.request = request
     self.isDatagram = isDatagram
     self.worker = worker
-    self.then = then
+    respond = then
     kind = DNSQuestion(request)?.kind
   }
 
@@ -77,13 +79,14 @@ final class ForwardedRequest: TimerHandler {
       return failed(attempt)
     }
     guard !isDatagram, kind == .axfr || kind == .ixfr else { return end(with: response) }
+    // A zone transfer has begun. Stay with this server, and pass on each message until it closes or falls silent.
     for other in attempts where other !== attempt { other.close() }
     attempts = [attempt]
     unasked = []
     isTransferring = true
     cancel(&deadline)
     deadline = worker.loop.schedule(after: NameLimits.forwardedTimeout, self)
-    then?(response, false)
+    respond?(response, false)
   }
 
   private func end(with response: [UInt8]) {
@@ -91,7 +94,7 @@ final class ForwardedRequest: TimerHandler {
     attempts = []
     cancel(&deadline)
     cancel(&nextServer)
-    then.take()?(response, true)
+    respond.take()?(response, true)
   }
 
   private func cancel(_ timer: inout TimerToken) {
@@ -168,6 +171,7 @@ private final class ServerAttempt: EventHandler {
 
 /// DNS messages on a connection (RFC 1035, 4.2.2).
 extension [UInt8] {
+  /// The message with its two-byte length in front.
   var behindLength: [UInt8] { [UInt8(truncatingIfNeeded: count >> 8), UInt8(truncatingIfNeeded: count)] + self }
 
   /// Removes the first message, if it is whole.

@@ -54,11 +54,12 @@ final class NameServer: EventHandler, TimerHandler {
     _ = worker.loop.schedule(after: .zero, self)
   }
 
+  /// The name server to which the application sent its query before it was redirected here, as conntrack remembers it.
   private func server(askedBy sender: SocketAddress) -> SocketAddress? {
     if let network = datagrams.address.ip.flatMap(PrivateNetworks.at) {
       conntrack = conntrack ?? network.makeConntrackTable()
-      let own: IPAddress = sender.ip?.isV6 == true ? .v6(high: 0, low: 1) : .loopback
-      return conntrack?.originalDestination(ofDatagramFrom: sender, to: .ip(own, port: datagrams.address.port ?? 0))
+      let redirectedTo: IPAddress = sender.ip?.isV6 == true ? .v6(high: 0, low: 1) : .loopback
+      return conntrack?.originalDestination(ofDatagramFrom: sender, to: .ip(redirectedTo, port: datagrams.address.port ?? 0))
     }
     let original = worker.dns.forwarder.conntrack.originalDestination(ofDatagramFrom: sender, to: datagrams.address)
     return original?.port == NameForwarder.port ? original : nil

@@ -48,7 +48,7 @@ final class Resolver: Sendable {
     of name: String, now: Instant, keepingLast: Bool = false, answer: @escaping Answer
   ) -> [IPAddress]? {
     if let literal = IPAddress(name) { return [literal] }
-    let (known, mustAsk) = entries.withLock { entries -> ([IPAddress]?, Bool) in
+    let (cached, mustAsk) = entries.withLock { entries -> ([IPAddress]?, Bool) in
       var entry = entries[name] ?? Entry()
       let lastGood = entry.addresses(keepingLast: keepingLast)
       if now < entry.expires { return (lastGood, false) }
@@ -61,7 +61,7 @@ final class Resolver: Sendable {
       return (lastGood.isEmpty ? nil : lastGood, mustAsk)
     }
     if mustAsk { loop.post { self.channel.value.ask(name) { self.take($0, for: name) } } }
-    return known
+    return cached
   }
 
   /// Looks a name up now. `answer` is called on the resolver's thread with what was found, and when to ask again.

@@ -49,6 +49,8 @@ extension Exchange: RequestSubject {
     if peers.inbound == nil, pipeline?.isPausedBeforeUpstream == false { armPerTryTimer() }
   }
 
+  /// Pauses the pipeline while these filters handle the head. If a gateway's or caller's filter has changed what the route
+  /// depends on, the request is routed again before the pipeline goes on.
   func run(_ due: [StreamFilter], in pipeline: AdmissionPipeline) {
     beginPause()
     let filters = openFilters()
@@ -78,9 +80,11 @@ extension Exchange: RequestSubject {
     var announced: UInt64?
     if case .length(let length) = head.framing { announced = length }
     let isTooLong = body.replay.count > terms.bytesMax || announced.map { $0 > UInt64(terms.bytesMax) } ?? false
+    // Reserve memory for the body, unless it is going to be refused as too long anyway.
     if terms.allowsPart || !isTooLong, let refusal = refusal(ofHolding: min(terms.bytesMax, Int(clamping: announced ?? 0))) {
       return check.complete(with: .refused(refusal))
     }
+    // Wait for more of the body, unless the part for the authorizer is complete or the body is known to be too long.
     guard isWhole || (terms.allowsPart ? body.replay.count >= terms.bytesMax : isTooLong) else { return }
     guard let checked = CheckedBody(body.replay, isWhole: isWhole, announced: announced, for: terms) else {
       return check.complete(with: .bodyTooLarge)

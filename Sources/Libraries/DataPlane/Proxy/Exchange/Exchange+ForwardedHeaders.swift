@@ -21,15 +21,20 @@ extension Exchange {
     return true
   }
 
+  /// Appends the client's address to `x-forwarded-for`. Returns false if the earlier entries show a forwarding loop.
   private func appendForwardedFor() -> Bool {
-    guard !manager.skipsForwardedFor, let own = caller.forwardedFor else { return true }
+    guard !manager.skipsForwardedFor, let clientEntry = caller.forwardedFor else { return true }
     guard head.headers.contains(.forwardedFor) else {
-      head.headers.add(own)
+      head.headers.add(clientEntry)
       return true
     }
-    let said = head.headers.joined(.forwardedFor)
-    if said.isEmpty { head.headers.set(own) } else { head.headers.set(Names.forwardedFor, said + Array(", ".utf8) + own.value) }
-    return !ForwardingLoop.isEvident(in: said, from: own.value)
+    let earlierEntries = head.headers.joined(.forwardedFor)
+    if earlierEntries.isEmpty {
+      head.headers.set(clientEntry)
+    } else {
+      head.headers.set(Names.forwardedFor, earlierEntries + Array(", ".utf8) + clientEntry.value)
+    }
+    return !ForwardingLoop.isEvident(in: earlierEntries, from: clientEntry.value)
   }
 
   /// The client's address as reported by trusted proxies in front of this gateway; nil if there is no such report.
@@ -54,9 +59,9 @@ extension Exchange {
     guard manager.defaults.headers.tellsHost else { return }
     let host = head.headers.copy(head.host)
     if host == authority { return }
-    let said = head.headers.joined(.forwardedHost)
-    if said == head.headers.copy(head.authority) { return }
-    head.headers.set(Names.forwardedHost, said.isEmpty ? host : said + Array(", ".utf8) + host)
+    let earlierEntries = head.headers.joined(.forwardedHost)
+    if earlierEntries == head.headers.copy(head.authority) { return }
+    head.headers.set(Names.forwardedHost, earlierEntries.isEmpty ? host : earlierEntries + Array(", ".utf8) + host)
   }
 
   /// Sets `x-forwarded-port` at a gateway, unless a trusted proxy in front of it has (Istio, `xForwardedPort`).

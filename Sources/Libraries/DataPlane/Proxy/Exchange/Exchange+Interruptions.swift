@@ -6,6 +6,7 @@ import Traffic
 
 // How an exchange ends before its response is whole: by a timer, a failed upstream, a lack of memory, or the client.
 extension Exchange {
+  /// Ends a request whose overall timeout has expired: with a local reply, or by cutting a response that has already begun.
   func timedOut(_ error: ProxyError) {
     let wasAnswered = phase.isResponding
     guard makeWayForReply() else {
@@ -85,6 +86,7 @@ extension Exchange {
     if phase.isAttempting { countForRelease(status: 0) }
     if phase.isResponding { noteLeavingResponse() }
     if lease.isWaiting { info.flags.insert(.noHealthyUpstream) }
+    // The server had not yet taken the body sent so far, and the client left before it had sent the rest.
     if phase.isSending, UnansweredRequests.waitBegan(of: self) != nil, !body.hasEnded { info.cause = .callerLeft }
     noteEndOfWait()
     dropUpstream()

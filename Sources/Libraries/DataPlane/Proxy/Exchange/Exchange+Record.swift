@@ -20,6 +20,7 @@ extension Exchange {
     } else if info.status != 0, info.responseBodyBytes == 0, info.flags.contains(.downstreamConnectionTermination) {
       finished.cause = .callerLeft
     } else if attempt.began < info.began || now - attempt.began < attempt.began - info.began || info.hasLeftQueue {
+      // No attempt began, the wait before the last attempt was longer than the attempt, or the request ended in a queue.
       finished.cause = .heldByNode
     }
   }

@@ -103,5 +103,6 @@ extension Exchange {
 }
 
 extension RequestHead {
+  /// The scheme is `http` or `https`, so its length tells them apart.
   @inline(__always) var isHTTPS: Bool { scheme.count == 5 }
 }

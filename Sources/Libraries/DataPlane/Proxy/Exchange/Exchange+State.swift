@@ -62,6 +62,7 @@ extension Exchange {
     var attempts = 0
     /// The attempts that count against the policy.
     var count = 0
+    /// The attempts that followed a `RetryDecision.repick`, and those that followed a `move` or `hedge`.
     var repicks = 0
     var moves: Int = 0
     /// The attempts at silent nodes that go on beside the present one, oldest first; nil where there is none.

@@ -258,6 +258,8 @@ final class Exchange: UpstreamObserver, TimerHandler {
 
   // MARK: Route
 
+  /// Routes the request and runs the admission of its gateway or calling workload. An inbound request already has its
+  /// destination, and goes straight to its attempt.
   private func decide() {
     if !isGateway, head.headers.mayContain(anyOf: Names.overrides) {
       routing.overrides = RequestOverrides.take(from: &head.headers, of: caller, isWorkload: peers.sourceLocal != nil)
@@ -526,13 +528,13 @@ final class Exchange: UpstreamObserver, TimerHandler {
 
   /// Applies the manager of a workload that a caller of this node has reached. False when the request has been answered, or waits.
   private func applyManager(at target: InboundTarget, by addressed: AddressedCall?) -> Bool {
-    let own = target.isNew ? worker.state : state
-    let callee = own.manager(at: target)
+    let targetState = target.isNew ? worker.state : state
+    let callee = targetState.manager(at: target)
     guard callee.isPatched else { return true }
     let request = managed ?? ManagedRequest(self)
     managed = request
     if original.head == nil { original.head = KeptHead(head) }
-    return request.enter(target, under: callee, in: own, by: addressed)
+    return request.enter(target, under: callee, in: targetState, by: addressed)
   }
 
   /// Applies the gateway's or caller's patches for the request's current route.
@@ -547,8 +549,8 @@ final class Exchange: UpstreamObserver, TimerHandler {
   }
 
   /// Applies the patches of the workload that the request is about to enter. False if the request was refused.
-  private func adoptPatches(at target: InboundTarget, in own: ServingState) -> Bool {
-    guard let patches = worker.servedRoutes.route(to: target, isTLS: hasIdentity, in: own),
+  private func adoptPatches(at target: InboundTarget, in targetState: ServingState) -> Bool {
+    guard let patches = worker.servedRoutes.route(to: target, isTLS: hasIdentity, in: targetState),
       patches.translatesGRPCWeb || !patches.responseHeaders.isEmpty
     else { return true }
     additions.workloadRoute = patches
@@ -702,11 +704,11 @@ final class Exchange: UpstreamObserver, TimerHandler {
 
   /// Prepares a local caller's request as if it had arrived from another node. Returns false if the request is refused.
   private func arrive(at target: InboundTarget) -> Bool {
-    let own = target.isNew ? worker.state : state
+    let targetState = target.isNew ? worker.state : state
     original.clientCertificate = lend(&head.headers) { $0.joined(.forwardedClientCert) }
     markAttempt()
-    if own.changesRequests(to: target) || routing.plan.mirrors != 0 { original.head = KeptHead(head) }
-    guard let refusal = head.arrive(at: target, in: own, on: worker) else { return true }
+    if targetState.changesRequests(to: target) || routing.plan.mirrors != 0 { original.head = KeptHead(head) }
+    guard let refusal = head.arrive(at: target, in: targetState, on: worker) else { return true }
     reply(ProxyReply(refusal))
     return false
   }
@@ -923,6 +925,8 @@ final class Exchange: UpstreamObserver, TimerHandler {
     }
   }
 
+  /// Looks up the address for this attempt, at once or later. LOGICAL_DNS takes the first address, and otherwise the attempts
+  /// take the cached addresses in turn.
   private func resolve(_ name: String, _ discovery: Cluster.Discovery?, then: @escaping (Exchange, IPAddress?) -> Void) {
     let attemptBegan = attempt.began
     let bound = LoopBound((exchange: self, then: then), on: worker.loop)
@@ -943,6 +947,10 @@ final class Exchange: UpstreamObserver, TimerHandler {
     then(self, known[index])
   }
 
+  /// Opens a new connection, or queues the request if the limits allow none. An address outside the mesh that leads to an
+  /// application of this node first passes that workload's admission.
+  ///
+  /// - Parameter cluster: nil for a call to the application of a workload that has already admitted the request.
   private func open(
     _ key: UpstreamKey, _ address: SocketAddress, _ cluster: Cluster?, _ security: UpstreamSecurity, http2: Bool
   ) {
@@ -1226,10 +1234,10 @@ final class Exchange: UpstreamObserver, TimerHandler {
 
   func upstreamInterim(_ interim: inout ResponseHead) {
     guard phase.isSending else { return }
-    let told = headerCase.isKept ? headerCase.spellings(of: interim.headers) : nil
+    let spellings = headerCase.isKept ? headerCase.spellings(of: interim.headers) : nil
     interim.headers.removeHopByHop()
     interim.headers.remove(Names.neverToClients)
-    if headerCase.isKept { headerCase.spell(&interim.headers, as: told) }
+    if headerCase.isKept { headerCase.spell(&interim.headers, as: spellings) }
     client?.interim(interim)
   }
 
@@ -1241,6 +1249,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
 
   // MARK: The response head
 
+  /// Passes the response on, unless it leads to a retry or an earlier attempt is still worth waiting for.
   func upstreamResponded(_ response: inout ResponseHead) {
     guard phase.isSending else { return }
     info.serviceMilliseconds = milliseconds(now - attempt.began)
@@ -1294,7 +1303,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
   }
 
   private func editResponse(_ response: inout ResponseHead) {
-    let told = headerCase.isKept ? headerCase.spellings(of: response.headers) : nil
+    let spellings = headerCase.isKept ? headerCase.spellings(of: response.headers) : nil
     let reasonPhrase = attempt.isLegacyHTTP ? headerCase.reasonPhrase(of: response) : nil
     response.headers.removeHopByHop(keepingUpgrade: false)
     response.headers.remove(Names.neverToClients)
@@ -1306,7 +1315,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
     worker.addDate(to: &response.headers)
     if response.status >= 400 { tellRequestID(&response.headers) }
     applyResponseChanges(&response.headers)
-    if headerCase.isKept { headerCase.spell(&response.headers, as: told) }
+    if headerCase.isKept { headerCase.spell(&response.headers, as: spellings) }
     grpc?.status = GRPCStatus.read(response.headers)
   }
 
@@ -1378,14 +1387,14 @@ final class Exchange: UpstreamObserver, TimerHandler {
     phase.beginTunnel()
     info.status = 101
     info.details = "via_upstream"
-    let told = headerCase.isKept ? headerCase.spellings(of: response.headers) : nil
+    let spellings = headerCase.isKept ? headerCase.spellings(of: response.headers) : nil
     response.headers.removeHopByHop(keepingUpgrade: true)
     response.headers.remove(Names.neverToClients)
     if let stickyField = routing.stickyField { session.addSticky(stickyField, to: &response.headers) }
     applyResponseChanges(&response.headers)
     response.headers.add(Names.connection, Names.upgradeValue)
     if !caller.isHTTP2 { WebSocket.completeResponse(&response, to: head) }
-    if headerCase.isKept { headerCase.spell(&response.headers, as: told) }
+    if headerCase.isKept { headerCase.spell(&response.headers, as: spellings) }
     info.notes?.answers(with: response.headers, at: now, isUpstreams: true)
     info.responseHeadBytes = UInt64(client.respond(response, closing: false))
     client.touch()
@@ -1575,6 +1584,8 @@ final class Exchange: UpstreamObserver, TimerHandler {
     return carryOut(RetryDecision(input, random: &worker.random), for: input)
   }
 
+  /// Starts or schedules the next attempt that the decision asks for. Returns false if there is none, so that the caller must
+  /// answer the request.
   private func carryOut(_ decision: RetryDecision, for input: RetryInput) -> Bool {
     switch decision {
     case .giveUp(let reason):
@@ -1959,6 +1970,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
     }
   }
 
+  /// Counts the ended request in the metrics of both sides that are on this node, and ends its trace and writes its log.
   private func record() {
     var finished = FinishedRequest(
       status: info.status, isGRPC: isGRPC, grpcStatus: grpc?.status, flags: info.flags, duration: now - info.began, ended: now,

@@ -16,6 +16,7 @@ final class LoginProgress {
   var isPasswordRight: Bool = false
   var refreshFailure: LoginFailure?
   var refreshed: WorkerLogins.OpenedSession?
+  /// The user and the API client that the request has authenticated as, each with the credential that the policy had then.
   var user: (name: String, hash: String?)?
   var client: (name: String, key: [UInt8]?)?
   var issuer: String?
@@ -24,8 +25,12 @@ final class LoginProgress {
 
   /// Whether the credentials that the request presented also satisfy a later version of the policy.
   func holds(for login: Login) -> Bool {
-    if let passwords = login.passwords, user.map({ passwords.hashes[$0.name] == $0.hash }) != true { return false }
-    if let apiKeys = login.apiKeys, client.map({ apiKeys.keys[$0.name] == $0.key }) != true { return false }
+    if let passwords = login.passwords {
+      guard let user, passwords.hashes[user.name] == user.hash else { return false }
+    }
+    if let apiKeys = login.apiKeys {
+      guard let client, apiKeys.keys[client.name] == client.key else { return false }
+    }
     return login.oidc == nil || login.oidc?.issuer == issuer
   }
 }

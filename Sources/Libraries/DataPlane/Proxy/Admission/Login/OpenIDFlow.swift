@@ -93,6 +93,9 @@ struct OpenIDFlow {
       cookies: sealer.clearing(of: sent))
   }
 
+  /// Starts a login by redirecting to the provider. A request that must not be redirected gets 401 instead.
+  ///
+  /// - Parameter cleared: `Set-Cookie` values that remove a session which is no longer valid.
   private func begin(_ head: RequestHead, clearing cleared: [String]) -> StepResult {
     guard head.mayBeRedirected(by: oidc) else {
       guard head.isNavigation, head.method == .post else {
@@ -164,15 +167,15 @@ struct OpenIDFlow {
         denial(
           "the login took too long, or the browser has not kept its cookie, which needs HTTPS; open the page again"))
     }
-    let used: String = sealer.attemptHeader(challenge: attempt.challenge, verifier: nil)
-    // Check the `iss` parameter to prevent mix-up attacks (RFC 9207).
+    let clearedAttemptCookie: String = sealer.attemptHeader(challenge: attempt.challenge, verifier: nil)
+    // Check the `iss` parameter to prevent mix-up attacks (RFC 9207). The issuers may differ by a trailing slash.
     if let issuer = head.formParameter("iss"), ![issuer, issuer + "/"].contains(oidc.issuer), issuer != oidc.issuer + "/" {
-      return .refused(denial("the login comes from another issuer", cookies: [used]))
+      return .refused(denial("the login comes from another issuer", cookies: [clearedAttemptCookie]))
     }
     guard let code = head.formParameter("code") else {
       let error: String = head.formParameter("error") ?? "no code"
       let reason: String = error.printableStart + ProviderTokens.description(head.formParameter("error_description"))
-      let refusal: Admission.Refusal = denial("the provider has refused the login: \(reason)", cookies: [used])
+      let refusal: Admission.Refusal = denial("the provider has refused the login: \(reason)", cookies: [clearedAttemptCookie])
       // Report only the error code to operators, because any visitor can forge the error description.
       return Self.errorsOfSettings.contains(error) ? ask(.rejection(error)) { _ in .refused(refusal) } : .refused(refusal)
     }
@@ -181,12 +184,15 @@ struct OpenIDFlow {
       if case .failed(.refused(let reason)) = answer { return .refused(denial("the login has failed: \(reason)")) }
       guard case .session(let session, let idToken) = answer else { return .refused(replies.refusal(for: answer)) }
       guard let cookies = sealer.headers(for: session, host: host, replacing: sent, at: now) else { return .refused(tooLarge) }
-      return .refused(arrival(from: attempt, .loggedIn, cookies: cookies + sealer.idTokenHeaders(idToken, host: host) + [used]))
+      return .refused(
+        arrival(
+          from: attempt, .loggedIn, cookies: cookies + sealer.idTokenHeaders(idToken, host: host) + [clearedAttemptCookie]))
     }
   }
 
   /// The response that sends the browser back to the page that began the login. That page is on this host or within `cookieDomain`.
   private func arrival(from attempt: LoginAttempt, _ event: WorkerLogins.Event, cookies: [String]) -> Admission.Refusal {
+    // Only a fixed callback host with a `cookieDomain` can differ from the page's host. Otherwise a relative URL is enough.
     let origin: String = oidc.callbackAuthority == nil || oidc.cookieDomain == nil ? "" : attempt.origin
     let place: String = origin + sealer.target(of: attempt, in: sent, host: host)
     guard oidc.sameSite == .strict else {

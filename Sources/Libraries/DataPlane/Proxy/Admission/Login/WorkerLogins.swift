@@ -69,15 +69,16 @@ final class WorkerLogins {
   func session(in sent: RequestCookies, of login: Login, _ sealer: LoginCookies, host: String, at now: UInt64) -> OpenedSession?
   {
     guard let value = sealer.sessionValue(in: sent) else { return nil }
-    let name: [UInt8] = SHA256.hash(sealer.key + Array("\(host) ".utf8) + value)
-    var found: OpenedSession? = sessions[name]
+    // Decrypted sessions are cached. The cache key covers the cookie's key and host, so a hit proves what decrypting would.
+    let cacheKey: [UInt8] = SHA256.hash(sealer.key + Array("\(host) ".utf8) + value)
+    var found: OpenedSession? = sessions[cacheKey]
     if found == nil, let bytes = sealer.open(value, as: .session, host: host) {
       if sessionBytes > LoginLimits.openedBytesMax {
         sessions = [:]
         sessionBytes = 0
       }
       found = LoginSession(bytes: bytes).flatMap { OpenedSession($0) }
-      sessions[name] = found
+      sessions[cacheKey] = found
       sessionBytes += bytes.count
     }
     guard let found, now < found.session.ends, facts.revoked[login.policy]?.contains(found.session.id) != true else {

@@ -8,19 +8,20 @@ final class RateLimitWait: TimerHandler {
   private let worker: Worker
   private let question: RateLimitQuestion
   private var timer = TimerToken.none
-  private var then: ((RateLimitResponse?) -> Void)?
+  /// Nil once the wait has finished or was cancelled.
+  private var completion: ((RateLimitResponse?) -> Void)?
 
   /// - Parameter then: gets the decision in a later turn of the loop, or nil if none was available in time.
   init(_ question: RateLimitQuestion, _ worker: Worker, then: @escaping (RateLimitResponse?) -> Void) {
     self.worker = worker
     self.question = question
-    self.then = then
+    completion = then
     timer = worker.loop.schedule(after: max(question.filter.timeout, RateLimitLimits.waitingTime), self)
     worker.loop.schedule(after: .zero) { [self] in goOn() }
   }
 
   fileprivate func goOn() {
-    guard then != nil else { return }
+    guard completion != nil else { return }
     switch worker.rateLimiter.take(by: question) {
     case .decided(let response): finish(response)
     case .waits(let budget): wait(for: budget)
@@ -31,8 +32,8 @@ final class RateLimitWait: TimerHandler {
     let key = ObjectIdentifier(budget)
     let isFirst = worker.rateLimiter.waiting[key] == nil
     worker.rateLimiter.waiting[key, default: []].append(self)
-    guard isFirst, let own = worker.group.member(worker.group.ownIndex) else { return }
-    budget.wake(own)
+    guard isFirst, let thisWorker = worker.group.member(worker.group.ownIndex) else { return }
+    budget.wake(thisWorker)
     // The quota response may have arrived before the worker was registered as waiting.
     if !budget.allowance.isWaitingForLoan {
       worker.loop.schedule(after: .zero) { [worker] in worker.rateLimiter.wakeRequests(waitingFor: budget) }
@@ -40,19 +41,19 @@ final class RateLimitWait: TimerHandler {
   }
 
   func cancel() {
-    then = nil
+    completion = nil
     worker.loop.cancel(timer)
   }
 
   private func finish(_ response: RateLimitResponse?) {
-    let then = then
+    let completion = completion
     cancel()
-    then?(response)
+    completion?(response)
   }
 
   /// On a timeout, do not fail open merely because the budget's owner is slow.
   func timerFired(_ token: TimerToken) {
-    guard token == timer, then != nil else { return }
+    guard token == timer, completion != nil else { return }
     if case .decided(let response) = worker.rateLimiter.take(by: question, isLate: true) {
       finish(response)
     } else {
@@ -66,7 +67,7 @@ final class RateLimiter {
   private unowned let worker: Worker
   /// Shared by the node's workers.
   private let budgets: RateLimitBudgets
-  private var found = Generations<RateLimitBudget>()
+  private var cachedBudgets = Generations<RateLimitBudget>()
   fileprivate var waiting: [ObjectIdentifier: [RateLimitWait]] = [:]
   private(set) var counts = RateLimitCounts()
 
@@ -76,6 +77,7 @@ final class RateLimiter {
   }
 
   fileprivate enum Taking {
+    /// The response is nil if no decision is available, so that the filter's failure mode applies.
     case decided(RateLimitResponse?)
     case waits(RateLimitBudget)
   }
@@ -162,9 +164,9 @@ final class RateLimiter {
 
   private func budget(for match: RateLimitMatch, at now: Instant) -> RateLimitBudget? {
     let limit = Int(match.limit.requests ?? 0)
-    if let known = found[match.budget], known.allowance.limit == limit { return known }
+    if let cached = cachedBudgets[match.budget], cached.allowance.limit == limit { return cached }
     guard let budget = budgets.budget(for: match, limit: limit, at: now) else { return nil }
-    found.insert(budget, for: match.budget)
+    cachedBudgets.insert(budget, for: match.budget)
     return budget
   }
 }

@@ -55,6 +55,7 @@ struct LoginStep {
     selection.isExempt(exchange.routing.plan.outcome, isHTTPS: exchange.isHTTPS)
   }
 
+  /// Serves the callback or logout path of a login, or else enforces the login that the request's route requires, if any.
   private func run() -> StepResult {
     // Route now if JWT claims may affect the route. With filters, keep the route for which they were selected.
     if pipeline.filters == nil, exchange.routing.plan.route == nil || pipeline.findings.claims != nil { exchange.routeAgain() }
@@ -70,6 +71,7 @@ struct LoginStep {
     return enforce(logins[index], isGuest: logins.guests.contains(index), isAmbiguous: selection.isAmbiguous)
   }
 
+  /// Refuses a request whose final route requires another login than the one that it has passed.
   private func enforceForFinalRoute() -> StepResult {
     let selection: LoginSelection = selection
     guard !isExempt(selection), exchange.routing.plan.route != nil, let index = selection.required else { return .passed }
@@ -85,6 +87,13 @@ struct LoginStep {
 
   // MARK: Methods
 
+  /// Runs each method of the login in turn: password, API key, OpenID Connect. If all pass, writes the client's identity into
+  /// the request's headers, and hands the claims to the later steps.
+  ///
+  /// - Parameters:
+  ///   - isGuest: whether the login is that of a team or tenant at another's gateway. The gateway's policies then do not see
+  ///     its claims.
+  ///   - isAmbiguous: whether an application could read the path as that of a route with other rules.
   private func enforce(_ login: Login, isGuest: Bool, isAmbiguous: Bool) -> StepResult {
     let replies = LoginReplies(login: login, caches: caches)
     guard login.problem == nil else { return .refused(replies.unusable) }
@@ -111,7 +120,7 @@ struct LoginStep {
       headers.append((apiKeys.clientHeader, client))
     }
     var claims: VerifiedClaims? = subject.map { VerifiedClaims(.object(["iss": .string(login.policy), "sub": .string($0)])) }
-    var session: VerifiedClaims?
+    var sessionClaims: VerifiedClaims?
     if let oidc = login.oidc, let verified = pipeline.findings.claims, oidc.passes(tokenOf: verified.issuer) {
       claims = verified
     } else if let oidc = login.oidc {
@@ -122,7 +131,7 @@ struct LoginStep {
       let result: StepResult = flow.admit(exchange.head, progress, &admitted)
       guard let admitted else { return result }
       claims = admitted.claims
-      session = admitted.claims
+      sessionClaims = admitted.claims
       progress.logoutPath = oidc.logoutPath
       if oidc.forwardsAccessToken { headers.append(("authorization", "Bearer \(admitted.session.accessToken)")) }
       headers.append((oidc.idTokenHeader, (oidc.idTokenHeader == "authorization" ? "Bearer " : "") + admitted.session.idToken))
@@ -131,7 +140,7 @@ struct LoginStep {
     // Reject an ambiguous path before the request gets the user's tokens, which are meant for another route.
     if isAmbiguous { return .refused(.ambiguousPath) }
     removeWhatOnlyLoginsSay(with: login.identityHeaders)
-    if let session, !isGuest { pipeline.policies?.addClaimHeaders(ofLogin: session, to: &exchange.head) }
+    if let sessionClaims, !isGuest { pipeline.policies?.addClaimHeaders(ofLogin: sessionClaims, to: &exchange.head) }
     if let apiKeys = login.apiKeys, apiKeys.removesKey { exchange.head.removeAPIKeys(in: apiKeys.places) }
     for (name, value) in headers {
       if let header = name.flatMap({ HeaderName($0) }) { _ = exchange.head.headers.set(header, Array(value.utf8)) }
@@ -145,8 +154,8 @@ struct LoginStep {
   }
 
   /// Removes the headers that only logins may set, even on open routes, which may lead to the same application.
-  private func removeWhatOnlyLoginsSay(with own: [String] = []) {
-    let names: [[UInt8]] = own.map { Array($0.utf8) } + logins.reservedHeaders.filter(\.isEverywhere).map(\.name)
+  private func removeWhatOnlyLoginsSay(with identityHeaders: [String] = []) {
+    let names: [[UInt8]] = identityHeaders.map { Array($0.utf8) } + logins.reservedHeaders.filter(\.isEverywhere).map(\.name)
     for name in names { exchange.head.headers.removeSpellings(of: name) }
     progress.reservedHeaders.removeAll { !exchange.head.headers.containsSpelling(of: $0.name) }
   }

@@ -33,7 +33,7 @@ enum RateLimitStep {
     }
   }
 
-  /// Nil for a request that the proxy answers itself: it has no descriptors.
+  /// The facts from which a request's descriptors are made; nil for a request that the proxy answers itself, which has none.
   private static func call(of request: some RequestSubject, _ pipeline: AdmissionPipeline) -> RateLimitCall? {
     let point = pipeline.point
     let snapshot = pipeline.point.state.snapshot
