@@ -28,6 +28,7 @@ extension Digest {
     var computation = DigestComputation()
     let whole = bytes.count / 64 * 64
     for start in stride(from: 0, to: whole, by: 64) { computation.compress(bytes[start..<(start + 64)]) }
+    // The padding is the byte 0x80, zeros up to 8 bytes before the end of a block, and the message's length in bits.
     var tail = ByteWriter(reserving: 128)
     tail.raw(bytes[whole...])
     tail.uint8(0x80)

@@ -1,6 +1,7 @@
 import Primitives
 
 extension ControlState {
+  /// Carries out a committed command, and reports its outcome and the parts of the state that it touched.
   mutating func perform(_ command: ControlCommand, at position: LogPosition) -> AppliedEntry {
     let outcome: Outcome
     var touched: AppliedEntry.Touched = []
@@ -8,7 +9,9 @@ extension ControlState {
     case .noop: outcome = .unchanged(revision: revision)
     case .configuration(let change):
       outcome = answer(change, at: position.index)
-      touched = change.auxiliary == nil || revision == position.index ? .objects : .auxiliary
+      let madeRevision: Bool = revision == position.index
+      let isOnlyAuxiliary: Bool = change.auxiliary != nil && !madeRevision
+      touched = isOnlyAuxiliary ? .auxiliary : .objects
     case .assignRole(let grant):
       outcome = assign(grant)
       touched = .roles
@@ -77,6 +80,7 @@ extension ControlState {
 
   // MARK: Configuration
 
+  /// Applies a transaction at most once. A repeated transaction gets the outcome of its first attempt.
   private mutating func answer(_ change: ObjectTransaction, at index: LogIndex) -> Outcome {
     if let first = outcomes[change.id] { return first }
     let outcome = write(change, at: index)
@@ -90,6 +94,7 @@ extension ControlState {
   /// revisions and the deduplication cache change.
   public mutating func applyPending(_ change: ObjectTransaction, at index: LogIndex) { _ = answer(change, at: index) }
 
+  /// Applies all of a transaction or nothing. It makes a new revision only if a configuration object really changes.
   private mutating func write(_ change: ObjectTransaction, at index: LogIndex) -> Outcome {
     if isStale(change.epoch, for: .configuration) { return .staleEpoch(current: roles[.configuration].epoch) }
     if let expected = change.expectedRevision, expected != revision { return .conflict(revision: revision) }
@@ -98,7 +103,8 @@ extension ControlState {
     if let refusal = refusal(of: change, puts: puts, deletes: deletes) { return refusal }
     writeAuxiliary(change, at: index)
     guard !puts.isEmpty || !deletes.isEmpty else {
-      return auxiliary.revision == index ? .applied(revision: revision) : .unchanged(revision: revision)
+      let wroteAuxiliary: Bool = auxiliary.revision == index
+      return wroteAuxiliary ? .applied(revision: revision) : .unchanged(revision: revision)
     }
     let changed = (puts.map(\.key) + deletes).sorted()
     revisions.append(
@@ -120,6 +126,7 @@ extension ControlState {
     if case .limit(let limit)? = refusal(of: change, puts: change.puts, deletes: change.deletes) { limit } else { nil }
   }
 
+  /// Returns why the transaction is refused, or nil. `puts` and `deletes` are the parts of it that would take effect.
   private func refusal(of change: ObjectTransaction, puts: [ObjectPut], deletes: [RecordKey]) -> Outcome? {
     guard change.puts.count + change.deletes.count <= ControlLimits.changesMax else { return .limit(.changes) }
     let keys = change.puts.map(\.key) + change.deletes

@@ -32,7 +32,8 @@ extension ControlState {
   mutating func join(_ join: TokenJoin, at index: LogIndex) -> Outcome {
     let name = join.node.name
     let anchors = trust.anchors(of: name)
-    if anchors.contains(where: { $0.certificate == join.certificate }) {
+    let hasJoinedBefore: Bool = anchors.contains { $0.certificate == join.certificate }
+    if hasJoinedBefore {
       return nodes[name] == join.node ? .unchanged(revision: revision) : admit(join.node)
     }
     guard anchors.isEmpty else { return .invalid(.nameInUse) }
@@ -79,6 +80,7 @@ extension ControlState {
   mutating func prefer(_ holder: NodeName, for role: Role) -> Outcome {
     guard !rights.isWorker(holder) else { return .invalid(.workerHoldsNoRole) }
     guard roles[role].holder != holder else {
+      // Naming the present holder cancels an earlier request to move the role.
       roles[role].preferred = nil
       return .unchanged(revision: revision)
     }

@@ -136,6 +136,7 @@ public struct RoleAssignment: Sendable, Equatable {
     let sorted = candidates.filter { !$0.isWorker }.sorted { $0.name < $1.name }
     let hasAliveSetChanged =
       sorted.filter { $0.liveness == .alive }.map(\.name) != members.filter { $0.liveness == .alive }.map(\.name)
+    // The changed members may include a candidate for a role that had none, so end that role's wait.
     if sorted != members, var leadership {
       for index in leadership.leases.indices where leadership.leases[index].lacksCandidate {
         leadership.leases[index].proposedUntil = now
@@ -146,6 +147,7 @@ public struct RoleAssignment: Sendable, Equatable {
     if hasAliveSetChanged { leadership?.changed = now }
   }
 
+  /// Takes over the applied roles, and starts a lease for each role that has a new epoch.
   private mutating func see(_ table: RoleTable, at now: Instant) {
     for role in Role.allCases where table[role] != roles[role] {
       leadership?.changed = now
@@ -167,9 +169,10 @@ public struct RoleAssignment: Sendable, Equatable {
     guard var leadership else { return }
     var lease = leadership.leases[slot(renewal.role)]
     let state = roles[renewal.role]
-    guard state.holder == holder, state.epoch == renewal.epoch, lease.proposedUntil == nil, !lease.isRetiring,
-      member(holder)?.isLeaving != true, !isUnfitByClock(holder, with: renewal.role)
-    else { return }
+    let isFromPresentHolder: Bool = state.holder == holder && state.epoch == renewal.epoch
+    let isMoving: Bool = lease.proposedUntil != nil || lease.isRetiring
+    guard isFromPresentHolder, !isMoving else { return }
+    guard member(holder)?.isLeaving != true, !isUnfitByClock(holder, with: renewal.role) else { return }
     // The holder counts its lease from when it sent the renewal, so its lease ends no later than this.
     lease.endsAt = max(lease.endsAt, now + settings.leaseDuration)
     leadership.leases[slot(renewal.role)] = lease
@@ -191,13 +194,16 @@ public struct RoleAssignment: Sendable, Equatable {
   /// The role tied to the leader is assigned first, then the role with the fewest eligible holders.
   private static let order: [Role] = [.configuration, .certificateAuthority, .discovery]
 
+  /// Proposes a holder for each role that needs one. Then marks as retiring the roles that are to move on request or for
+  /// balance: their leases are no longer renewed, so a later call reassigns them.
   private mutating func decide(at now: Instant, into effects: inout [RoleAssignmentEffect]) {
     guard var leadership else { return }
     leadership.penalties = leadership.penalties.filter { $0.value > now }
     var planned: [NodeName] = []
     for role in Self.order {
-      if let waiting = leadership.leases[slot(role)].proposedUntil, now < waiting { continue }
+      if let proposedUntil = leadership.leases[slot(role)].proposedUntil, now < proposedUntil { continue }
       guard let reason = reasonToAssign(role, leadership, at: now) else { continue }
+      // A holder that was not made to retire has let its lease expire, and is chosen last for a while.
       if let holder = roles[role].holder, !leadership.leases[slot(role)].isRetiring, !role.isFencedByLog {
         leadership.penalties[holder] = now + settings.penalty
       }
@@ -256,6 +262,8 @@ public struct RoleAssignment: Sendable, Equatable {
     return lease.endsAt + gracePeriod
   }
 
+  /// The members that may take the role: the alive ones, or the suspected ones if none is alive. A node with a wrong clock may
+  /// become the certificate authority only if no alive node with a right clock can.
   private func eligible(for role: Role) -> [RoleCandidate] {
     let able = members.filter { !$0.isLeaving && (role != .certificateAuthority || $0.canIssue) }
     var alive = able.filter { $0.liveness == .alive }

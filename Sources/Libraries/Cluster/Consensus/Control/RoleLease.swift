@@ -133,6 +133,8 @@ public struct RoleLease: Sendable, Equatable {
 
   private func slot(_ role: Role) -> Int { Int(role.rawValue) - 1 }
 
+  /// Aligns the leases with the log: drops those that it has reassigned, gives back a role that an operator wants elsewhere,
+  /// and starts a lease for a role that is newly assigned to this node.
   private mutating func follow(_ table: RoleTable, at now: Instant, into effects: inout [RoleLeaseEffect]) {
     for role in Role.allCases {
       let state = table[role]
@@ -173,15 +175,16 @@ public struct RoleLease: Sendable, Equatable {
     effects.append(.release(role, lease.epoch))
   }
 
-  /// Expires the role's lease or renews it, as due.
+  /// Expires the role's lease or renews it, as due. A valid lease may be renewed up to `lead` early.
   private mutating func keep(_ role: Role, lead: Duration, at now: Instant, into effects: inout [RoleLeaseEffect]) {
     guard var lease = leases[slot(role)] else { return }
     if let end = lease.validUntil, now >= end, !mutated(.actWithoutLease) {
       lease.validUntil = nil
       if !role.isFencedByLog { effects.append(.lost(role, lease.epoch)) }
     }
-    if now + (lease.validUntil == nil ? .zero : lead) >= lease.nextRenewal {
-      lease.nextRenewal = now + (lease.validUntil == nil ? settings.acquisitionInterval : settings.renewalInterval)
+    let isAcquiring: Bool = lease.validUntil == nil
+    if now + (isAcquiring ? .zero : lead) >= lease.nextRenewal {
+      lease.nextRenewal = now + (isAcquiring ? settings.acquisitionInterval : settings.renewalInterval)
       effects.append(.renew(RoleRenewal(role: role, epoch: lease.epoch, sentAt: now)))
     }
     leases[slot(role)] = lease

@@ -24,14 +24,16 @@ public struct TrustAnchors: Hashable, Sendable {
   /// Returns the nodes whose CA certificates from `old` have all been removed or replaced.
   public func nodesReplaced(since old: TrustAnchors) -> [NodeName] {
     var replaced: [NodeName] = []
+    // Both lists are sorted by node, so one cursor into `anchors` suffices to skip the unchanged certificates.
     var index: Int = 0
     for anchor in old.anchors {
       while index < anchors.count, anchors[index].node < anchor.node { index += 1 }
       if index < anchors.count, anchors[index] == anchor { continue }
-      let present: [Digest] = anchors(of: anchor.node).map(\.fingerprint)
-      guard replaced.last != anchor.node, !old.anchors(of: anchor.node).contains(where: { present.contains($0.fingerprint) })
-      else { continue }
-      replaced.append(anchor.node)
+      let fingerprintsNow: [Digest] = anchors(of: anchor.node).map(\.fingerprint)
+      let isAlreadyListed: Bool = replaced.last == anchor.node
+      if isAlreadyListed { continue }
+      let keepsAnyCertificate: Bool = old.anchors(of: anchor.node).contains { fingerprintsNow.contains($0.fingerprint) }
+      if !keepsAnyCertificate { replaced.append(anchor.node) }
     }
     return replaced
   }

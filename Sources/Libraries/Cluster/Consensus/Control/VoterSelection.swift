@@ -72,43 +72,49 @@ public struct VoterSelection: Hashable, Sendable {
   ) -> ConfigurationChange? {
     if mutated(.keepVoters) { return nil }
     let candidates = candidates.filter { !$0.isWorker }
-    let known = Dictionary(candidates.map { ($0.name, $0) }) { first, _ in first }
+    let byName = Dictionary(candidates.map { ($0.name, $0) }) { first, _ in first }
     let desired = desiredCount(candidates, configuration)
-    let departing = configuration.voters.filter { known[$0]?.isGoing ?? true }
-    let lost = configuration.voters.filter { voter in known[voter].map { !$0.isGoing && $0.absence > gracePeriod } ?? false }
-    let good = configuration.voters.filter { !departing.contains($0) && !lost.contains($0) }
-    let spare = replacements(configuration, candidates, beside: good)
-    let ready = spare.first { caughtUp.contains($0) && configuration.learners.contains($0) }
-    if good.count + lost.count > desired || (good.count >= desired && !(departing + lost).isEmpty) {
-      // Remove departing voters first, then dead ones, then the last by name. Within each group the leader goes last.
-      let group = [departing, lost, good.reversed()].first { !$0.isEmpty } ?? []
+    // Each voter is departing (leaving, or no longer a candidate), lost (absent beyond the grace period) or healthy.
+    let departing = configuration.voters.filter { byName[$0]?.isGoing ?? true }
+    let lost = configuration.voters.filter { voter in byName[voter].map { !$0.isGoing && $0.absence > gracePeriod } ?? false }
+    let healthy = configuration.voters.filter { !departing.contains($0) && !lost.contains($0) }
+    let spare = replacements(configuration, candidates, beside: healthy)
+    let readyLearner = spare.first { caughtUp.contains($0) && configuration.learners.contains($0) }
+
+    let lacksHealthyVoters: Bool = healthy.count < desired
+    let hasTooManyVoters: Bool = healthy.count + lost.count > desired
+    let hasDispensableVoters: Bool = !lacksHealthyVoters && !(departing + lost).isEmpty
+    if hasTooManyVoters || hasDispensableVoters {
       // Remove a dead departing voter first, because the live ones may be needed for the majority that removes it.
-      if let dead = departing.first(where: { known[$0]?.isAlive != true }) { return .remove(dead) }
-      if let out = group.first(where: { $0 != local }) ?? group.first { return .remove(out) }
+      if let dead = departing.first(where: { byName[$0]?.isAlive != true }) { return .remove(dead) }
+      // Then remove departing voters, then lost ones, then the last by name. Within each group the leader goes last.
+      let group = [departing, lost, healthy.reversed()].first { !$0.isEmpty } ?? []
+      if let voter = group.first(where: { $0 != local }) ?? group.first { return .remove(voter) }
     }
-    if good.count < desired, let ready {
+    if lacksHealthyVoters, let readyLearner {
       // Remove a dead voter before adding its replacement, or a majority would need every live voter.
       if let dead = lost.first { return .remove(dead) }
-      return .promote(ready)
+      return .promote(readyLearner)
     }
-    if good.count < desired, let next = spare.first(where: { !configuration.learners.contains($0) }),
+    if lacksHealthyVoters, let next = spare.first(where: { !configuration.learners.contains($0) }),
       configuration.learners.count < ControlLimits.learnersMax
     {
       return .addLearner(next)
     }
     // Only future voters should be learners. All other nodes follow the log as observers.
-    let idle = configuration.learners.filter { learner in
-      good.count >= desired || known[learner].map { !$0.isAlive || $0.isGoing } ?? true
+    let needlessLearners = configuration.learners.filter { learner in
+      guard lacksHealthyVoters, let candidate = byName[learner] else { return true }
+      return !candidate.isAlive || candidate.isGoing
     }
-    return idle.first.map { .remove($0) }
+    return needlessLearners.first.map { .remove($0) }
   }
 
   /// Returns live non-voters to promote: zones without a voter first, then by name. Within a zone, learners come first.
   private func replacements(
-    _ configuration: ClusterConfiguration, _ candidates: [VoterCandidate], beside good: [NodeName]
+    _ configuration: ClusterConfiguration, _ candidates: [VoterCandidate], beside healthyVoters: [NodeName]
   ) -> [NodeName] {
     let zones = Dictionary(candidates.map { ($0.name, $0.zone) }) { first, _ in first }
-    func voterCount(_ zone: String) -> Int { good.count { zones[$0] == zone } }
+    func voterCount(_ zone: String) -> Int { healthyVoters.count { zones[$0] == zone } }
     return candidates.filter { $0.isAlive && !$0.isGoing && !configuration.isVoter($0.name) }
       .sorted { a, b in
         let votersNearA = voterCount(a.zone)

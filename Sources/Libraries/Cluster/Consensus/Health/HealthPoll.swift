@@ -53,7 +53,9 @@ public struct HealthPoll: Sendable {
   private var lastInputAt: Instant
   private var lastPoll: (leader: NodeName, result: PollResult, at: Instant)?
   private var answers: [NodeName: (answer: HealthPollMessage.Answer, at: Instant)] = [:]
+  /// The voters that receive no poll and have therefore asked this node, with the time of their last question.
   private var askers: [NodeName: Instant] = [:]
+  /// Nil unless this node leads and has begun to poll.
   private var responses: PollResponses?
   private var nextHandover: Instant = .zero
 
@@ -113,22 +115,27 @@ public struct HealthPoll: Sendable {
     voters.compactMap { answers[$0]?.answer.report.sync }.max() ?? .zero
   }
 
+  /// A leader polls the members. Any other node asks the voters if no poll has shown a recent commit.
   private mutating func tick(_ situation: Situation, at now: Instant, into effects: inout [Effect]) {
     nextDeadline = now + HealthLimits.callInterval * (situation.live.count < HealthLimits.smallClusterMax ? 1 : 2)
     if unwritable < situation.outageTimeout { nextDeadline = min(nextDeadline, now + (situation.outageTimeout - unwritable)) }
     answers = answers.filter { now - $0.value.at < situation.freshness }
     askers = askers.filter { now - $0.value < situation.freshness }
     if situation.raft.state == .leader { return call(situation, at: now, into: &effects) }
+    // A leader of version 0.3 never polls, so its silence is no outage.
     if let leader = situation.raft.leader, situation.older.contains(leader) { unwritable = .zero }
     guard unwritable >= situation.freshness else { return }
     effects.append(.send(.ask, to: situation.raft.configuration.voters.filter(situation.live.contains)))
   }
 
+  /// The leader's round: judges the members, sends them the result, and hands the leadership over if another voter is fitter.
   private mutating func call(_ situation: Situation, at now: Instant, into effects: inout [Effect]) {
     var responses = responses ?? PollResponses(term: situation.raft.term, at: now)
     defer { self.responses = responses }
     let local = situation.raft.local
-    if situation.raft.confirmedAt != nil, !situation.logCoversState, situation.state.applied.term <= situation.raft.term {
+    let isConfirmedByMajority: Bool = situation.raft.confirmedAt != nil
+    let logLacksAppliedEntries: Bool = !situation.logCoversState && situation.state.applied.term <= situation.raft.term
+    if isConfirmedByMajority, logLacksAppliedEntries {
       effects.append(.takeState(of: local))
     }
     let age = responses.timeWithoutCommit(situation, at: now)
@@ -142,6 +149,7 @@ public struct HealthPoll: Sendable {
     result.revision = situation.state.revision.number
     result.members = responses.review(situation, at: now, into: &effects)
     result.refusals = situation.refusals
+    // Add the cloned nodes that the members have refused.
     for copy in answers.sorted(by: { $0.key < $1.key }).flatMap(\.value.answer.copies)
     where !result.refusals.contains(where: { $0.node == copy.node && $0.host == copy.host }) {
       result.refusals.append(copy)

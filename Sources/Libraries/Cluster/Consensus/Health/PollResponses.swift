@@ -23,6 +23,7 @@ struct PollResponses: Sendable {
     since = now
   }
 
+  /// Records a member's report, and since when the member has lagged or diverged. A member that was not polled is ignored.
   mutating func note(_ report: MemberReport, of member: NodeName, _ situation: HealthPoll.Situation, at now: Instant) {
     guard var entry = entries[member] else { return }
     if report.revisionServed != entry.report?.revisionServed { entry.behindSince = nil }
@@ -56,6 +57,7 @@ struct PollResponses: Sendable {
       if let entry = entries[voter], let time = entry.report?.waiting, time > .zero { return time + (now - entry.heardAt) }
       return now - (situation.raft.followers.first { $0.name == voter }?.heardAt ?? now)
     }
+    // The slowest voter of the fastest majority decides.
     return stalls.sorted().dropFirst(configuration.quorum - 1).first ?? .zero
   }
 

@@ -53,6 +53,7 @@ public struct Refusals: Sendable, Equatable {
     entries.removeAll { $0.refusal.node == node && ($0.refusal.kind != .copy || hosts.contains($0.refusal.host)) }
   }
 
+  /// Whether the node at this host was recently refused as an impostor or a clone.
   public func bars(_ node: NodeName, at host: String, now: Instant) -> Bool {
     entries.contains {
       $0.refusal.node == node && $0.refusal.host == host && [.noMember, .copy].contains($0.refusal.kind)
@@ -60,6 +61,7 @@ public struct Refusals: Sendable, Equatable {
     }
   }
 
+  /// The refusals that have gone on long enough to be reported, and have not expired.
   public func lasting(at now: Instant) -> [Refusal] {
     entries.filter { now - $0.first >= HealthLimits.refusalDelay && now - $0.last < HealthLimits.refusalLife }.map(\.refusal)
   }

@@ -106,6 +106,7 @@ extension Raft {
     previous: LogPosition, entries: [LogEntry], commit: LogIndex, from peer: NodeName, into effects: inout [RaftEffect]
   ) {
     guard isWellFormed(entries, after: previous) else { return }
+    // Committed entries already match the leader's, so ask it to continue after them.
     guard previous.index >= commitIndex else {
       return send(.appendReply(.matched(commitIndex)), to: peer, into: &effects)
     }
@@ -114,6 +115,7 @@ extension Raft {
       let hint = log.lastPosition(atOrBefore: previous.index, termAtMost: previous.term)
       return send(.appendReply(.conflict(at: previous.index, hint: hint)), to: peer, into: &effects)
     }
+    // Skip the entries that the log already has. Any others replace the log from their first index on.
     let new = Array(entries.drop { log.holds($0.position) })
     if let first = new.first { takeEntries(new, from: first.index, into: &effects) }
     let match = previous.index.advanced(by: entries.count)

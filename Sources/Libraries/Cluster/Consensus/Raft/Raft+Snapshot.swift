@@ -71,14 +71,17 @@ extension Raft {
     sendChunk(bytesMax: 0, to: peer, &progress, into: &effects)
   }
 
+  /// Handles the offset that a follower waits for. A new offset gets its chunk. An unchanged offset answers an empty chunk from
+  /// `askAboutChunk`, and proves the chunk in flight lost only if that question was sent after the chunk.
   mutating func receiveSnapshotReply(
     at position: LogPosition, offset: Int, from peer: NodeName, at now: Instant, into effects: inout [RaftEffect]
   ) {
     guard case .leader(var leader) = state, var progress = leader.progress[peer] else { return }
     progress.heard(at: now)
-    if case .snapshot(position, let sent, var questions) = progress.state {
-      let isLost: Bool = offset == sent && questions.beforeChunk == 0 && questions.afterChunk > 0
-      if offset != sent || isLost {
+    if case .snapshot(position, let sentOffset, var questions) = progress.state {
+      let isLost: Bool = offset == sentOffset && questions.beforeChunk == 0 && questions.afterChunk > 0
+      if offset != sentOffset || isLost {
+        // The questions that are still unanswered now precede the chunk that is sent next.
         let unanswered: Int = questions.afterChunk - (isLost ? 1 : 0)
         progress.state = .snapshot(position, offset: offset, Progress.Questions(beforeChunk: unanswered))
         sendChunk(bytesMax: chunkBytes, to: peer, &progress, into: &effects)

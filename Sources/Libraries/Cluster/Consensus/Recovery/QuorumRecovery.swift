@@ -18,7 +18,8 @@ public struct QuorumRecovery: Sendable {
     for state in states where state.applied.isAhead(of: newest.applied) { newest = state }
     let base = newest.applied
     let startOfLog: LogPosition = log.snapshot?.position ?? .zero
-    if base == startOfLog || log.entries.contains(where: { $0.position == base }) {
+    let logContinuesNewestState: Bool = base == startOfLog || log.entries.contains { $0.position == base }
+    if logContinuesNewestState {
       for entry in log.entries where entry.index > base.index { _ = try newest.apply(entry) }
     }
     term = Generation(of: max(log.hardState.term, newest.applied.term)).end
@@ -26,9 +27,9 @@ public struct QuorumRecovery: Sendable {
 
   /// Returns the voters to exclude. Voters that responded stay members, unless they could elect a leader from their old log.
   public func formerVoters(besides node: NodeName, answered: Set<NodeName>) -> [NodeName] {
-    let others = newest.configuration.voters.filter { $0 != node && newest.trust.nodes.contains($0) }
-    return others.count(where: answered.contains) < newest.configuration.quorum
-      ? others.filter { !answered.contains($0) } : others
+    let otherVoters = newest.configuration.voters.filter { $0 != node && newest.trust.nodes.contains($0) }
+    let couldElectLeader: Bool = otherVoters.count(where: answered.contains) >= newest.configuration.quorum
+    return couldElectLeader ? otherVoters : otherVoters.filter { !answered.contains($0) }
   }
 
   /// The state with which the node begins. The former voters keep their CAs until the certificates that they signed are renewed.
@@ -69,7 +70,8 @@ public struct QuorumRecovery: Sendable {
   public static func unforgotten(in state: ControlState) -> [NodeName] {
     let names: [NodeName] = state.auxiliary.mesh[formerVoter].compactMap { key, record in
       guard let node = try? NodeName(key.namespace), state.desiredState(of: node) == .gone else { return nil }
-      return state.trust.anchors(of: node).contains { $0.added < record.version } ? node : nil
+      let hasCAFromBeforeRecovery: Bool = state.trust.anchors(of: node).contains { $0.added < record.version }
+      return hasCAFromBeforeRecovery ? node : nil
     }
     return names.sorted()
   }

@@ -98,7 +98,8 @@ extension ControlState {
     rights.admissions.listed = rights.admissions.listed.suffix(Admissions.namesMax)
   }
 
-  /// Also revokes used tokens, because their keys still authenticate the nodes that they admitted.
+  /// Revokes the unsigned tokens once the cluster demands signatures. That includes used tokens, because their keys still
+  /// authenticate the nodes that they admitted.
   mutating func revokeUnsignedTokens() {
     let terms = rights.admissions.terms
     if rights.demandsSignatures { tokens.removeAll { terms[$0.id] == nil } }

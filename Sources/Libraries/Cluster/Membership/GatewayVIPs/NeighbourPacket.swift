@@ -26,19 +26,25 @@ public struct NeighbourPacket: Hashable, Sendable {
 
   /// Nil for a packet that is malformed, or says nothing of who has an address.
   public init?(arp bytes: [UInt8]) {
-    guard bytes.count >= 28, bytes.starts(with: Self.arpHeader), bytes[6] == 0, bytes[7] == 1 || bytes[7] == 2 else {
-      return nil
-    }
-    if bytes[14..<18].contains(where: { $0 != 0 }) {
-      self.init(.claim, of: Array(bytes[14..<18]))
-    } else if bytes[7] == 1 {
-      self.init(.probe, of: Array(bytes[24..<28]))
+    guard bytes.count >= 28, bytes.starts(with: Self.arpHeader) else { return nil }
+    let isRequest: Bool = bytes[6] == 0 && bytes[7] == 1
+    let isReply: Bool = bytes[6] == 0 && bytes[7] == 2
+    guard isRequest || isReply else { return nil }
+    let senderAddress: ArraySlice<UInt8> = bytes[14..<18]
+    let targetAddress: ArraySlice<UInt8> = bytes[24..<28]
+    if senderAddress.contains(where: { $0 != 0 }) {
+      self.init(.claim, of: Array(senderAddress))
+    } else if isRequest {
+      self.init(.probe, of: Array(targetAddress))
     } else {
       return nil
     }
   }
 
   /// Parses an IPv6 neighbour discovery packet. A hop limit below 255 is invalid, as the packet has crossed a router.
+  ///
+  /// The IPv6 header has the payload's length at offset 4, the next header at 6, the hop limit at 7, the source at 8 and the
+  /// destination at 24. The ICMPv6 message has its type at offset 40, its code at 41 and the target address at 48.
   public init?(ipv6 bytes: [UInt8]) {
     guard bytes.count >= 64, bytes[0] >> 4 == 6, bytes[6] == Self.icmp, bytes[7] == 255, bytes[41] == 0 else { return nil }
     let end = 40 + (Int(bytes[4]) << 8 | Int(bytes[5]))
@@ -59,13 +65,16 @@ public struct NeighbourPacket: Hashable, Sendable {
     return [0xFF, 2] + [UInt8](repeating: 0, count: 9) + tail
   }
 
+  /// Encodes the packet: an ARP request for IPv4, and a neighbour advertisement or solicitation for IPv6.
+  ///
   /// - Parameter hardware: the sender's Ethernet address.
   public func bytes(from hardware: [UInt8]) -> [UInt8] {
     let source: [UInt8] = kind == .claim ? address : address.map { _ in 0 }
     if address.count == 4 { return Array([Self.arpHeader, [0, 1], hardware, source, [0, 0, 0, 0, 0, 0], address].joined()) }
     var message: [UInt8] = [kind == .claim ? Self.advertisement : Self.solicitation, 0, 0, 0]
     message += [kind == .claim ? Self.overrideFlag : 0, 0, 0, 0] + address
-    if kind == .claim { message += [2, 1] + hardware }
+    let linkLayerAddressOption: [UInt8] = [2, 1]
+    if kind == .claim { message += linkLayerAddressOption + hardware }
     let ends: [UInt8] = source + group
     let sum = Self.checksum(ends: ends[...], message[...])
     message[2] = UInt8(sum >> 8)

@@ -59,20 +59,24 @@ public struct VIPElection: Sendable {
     case released(claim: UInt64, because: String)
   }
 
+  /// The state of this node while it holds the VIP.
   private struct Tenure {
     var claim: UInt64
     var renewedAt: Instant
+    /// The times at which the claim is yet to be announced.
     var announcements: [Instant] = []
     var defendedAt: Instant?
     /// The claim numbers of rival nodes to which this holder has already responded.
     var beaten: [NodeName: UInt64] = [:]
     /// Until this time, the local network is probed for a holder that gossip does not know about.
     var watchesUntil: Instant = .zero
+    /// A host that answers for the VIP and is none of the peers.
     var stranger: (hardware: [UInt8], heardAt: Instant)?
     /// The times at which each peer recently probed for the VIP.
     var probes: [NodeName: [Instant]] = [:]
   }
 
+  /// The state of a candidate while it asks the local network whether the VIP is free.
   private struct Probing {
     let since: Instant
     var nextAt: Instant
@@ -90,6 +94,7 @@ public struct VIPElection: Sendable {
   private var highestClaim: UInt64 = 0
   /// The holder that was last seen alive, and when.
   private var predecessor: (name: NodeName, seenAt: Instant)?
+  /// The peer to which this node has handed the VIP over.
   private var heir: NodeName?
   private var mayInherit: Bool = true
   private var isReloading: Bool = false
@@ -239,14 +244,16 @@ public struct VIPElection: Sendable {
 
   // MARK: Holding
 
+  /// Decides whether this holder keeps the VIP. It yields to a higher claim, announces itself again after a rival's claim, and
+  /// hands the VIP over if this node is no longer ready.
   private mutating func review(at now: Instant, into effects: inout [Effect]) {
-    guard let own = tenure?.claim else { return }
+    guard let ownClaim = tenure?.claim else { return }
     let rivals = situation.peers.filter { $0.state.isLive && $0.vipClaim.holds }
-    if let winner = rivals.first(where: { !beats($0, with: own) }) {
+    if let winner = rivals.first(where: { !beats($0, with: ownClaim) }) {
       return giveUp(because: "\(winner.name) has a higher claim", into: &effects)
     }
     // A higher claim without a live holder came and went while this node was partitioned, so traffic may still go there.
-    for other in situation.peers where rivals.contains(other) || other.vipClaim.claim > (tenure?.claim ?? own) {
+    for other in situation.peers where rivals.contains(other) || other.vipClaim.claim > (tenure?.claim ?? ownClaim) {
       guard tenure?.beaten[other.name] != other.vipClaim.claim else { continue }
       tenure?.beaten[other.name] = other.vipClaim.claim
       if rivals.contains(other) {
@@ -276,9 +283,11 @@ public struct VIPElection: Sendable {
     giveUp(because: reason, into: &effects)
   }
 
+  /// Does the holder's timed work: renews the address in the kernel, watches for another holder, and sends due announcements.
   private mutating func keep(at now: Instant, into effects: inout [Effect]) {
     guard var kept = tenure else { return }
-    if situation.peers.contains(where: { $0.state != .alive && $0.vipClaim.phase != .unable }) {
+    let mayHaveUnseenRival: Bool = situation.peers.contains { $0.state != .alive && $0.vipClaim.phase != .unable }
+    if mayHaveUnseenRival {
       kept.watchesUntil = now + ElectionLimits.watchAfterReturn
     }
     if now - kept.renewedAt >= ElectionLimits.renewal {
@@ -309,6 +318,8 @@ public struct VIPElection: Sendable {
 
   // MARK: Waiting
 
+  /// Decides whether this node takes the VIP. It does so at once if its previous process held the VIP or the holder has handed
+  /// it over. Otherwise the first-ranked candidate probes while no holder is alive, and takes the VIP once it proves free.
   private mutating func seek(at now: Instant, into effects: inout [Effect]) {
     let holders = situation.peers.filter { $0.state.isLive && $0.vipClaim.holds }
     let holder = holders.first { $0.state == .alive } ?? holders.first
@@ -341,6 +352,7 @@ public struct VIPElection: Sendable {
     }
     var round = probing ?? Probing(since: now, nextAt: now)
     if now >= round.nextAt {
+      // Where probes do not work, the candidate instead waits until gossip would have shown a holder.
       let hasGathered = situation.isInformed && (former != nil || now - round.since >= ElectionLimits.gathering)
       let sparesSuspectedHolder = holder != nil && now - round.since < ElectionLimits.suspicion
       let isUnanswered: Bool = round.unanswered >= ElectionLimits.probes

@@ -14,8 +14,9 @@ extension Registry {
   public mutating func heard(digest: UInt64, from peer: NodeName, at now: Instant, into effects: inout [Effect]) {
     guard digest != digestHash, now >= compareAllowedAt, peers.contains(peer) else { return }
     // Prefer syncing with a neighbour: they have any entry that this node lacks, and a lagging peer syncs with its own.
-    let near: [NodeName] = neighbourhood?.neighbours ?? []
-    let partner: NodeName = near.isEmpty || near.contains(peer) ? peer : near[generator.index(below: near.count)]
+    let neighbours: [NodeName] = neighbourhood?.neighbours ?? []
+    let isLinkedToPeer: Bool = neighbours.isEmpty || neighbours.contains(peer)
+    let partner: NodeName = isLinkedToPeer ? peer : neighbours[generator.index(below: neighbours.count)]
     guard pulls[partner] == nil else { return }
     compare(with: partner, at: now, into: &effects)
     idleComparisons += 1
@@ -51,6 +52,7 @@ extension Registry {
   /// differences in between.
   private func scale(above owners: Int) -> Int { max(1, ownerNames.count / owners) }
 
+  /// Starts a sync with a peer. The pause before gossip may start the next one doubles with each fruitless sync.
   private mutating func compare(with peer: NodeName, at now: Instant, into effects: inout [Effect]) {
     let gap = configuration.compareGap * scale(above: 64) * (1 << min(idleComparisons, 6))
     compareAllowedAt = now + min(gap + gracePeriod.perRound * 2, configuration.compareInterval)
@@ -118,7 +120,9 @@ extension Registry {
         let isFull =
           bytes + sent.reduce(0) { $0 + $1.bytes } + stored.signed.bytes > RegistryLimits.pageBytesMax
           || page.count + sent.count >= RegistryLimits.entriesPerMessageMax
-        if isFull, sent.count > 1 || !page.isEmpty {
+        // A page must carry more than a single node entry, even beyond its budget, or the pull would never advance.
+        let hasAdvanced: Bool = sent.count > 1 || !page.isEmpty
+        if isFull, hasAdvanced {
           continuations.append(.init(owner: request.owner, after: last))
           break
         }
@@ -150,7 +154,10 @@ extension Registry {
     }
   }
 
-  /// Requests the missing entries from a peer, or records that the registries are in sync.
+  /// Requests the missing entries from a peer, or records that the registries are in sync. A bulk pull is dropped while this
+  /// node catches up from another peer.
+  ///
+  /// - Parameter isAnswer: whether the peer's message answered this node, rather than starting a sync of the peer's own.
   private mutating func ask(
     _ peer: NodeName, for requests: [RegistryMessage.OwnerRequest], isAnswer: Bool, at now: Instant,
     into effects: inout [Effect]
@@ -166,9 +173,9 @@ extension Registry {
     }
     let size = RegistryLimits.askedOwnersMax
     let rest = Array(requests.dropFirst(size).prefix(RegistryLimits.ownersMax))
+    let isControlNode: Bool = classes?.controlNodes.contains(peer) ?? true
     pulls[peer] = Pull(
-      until: now + configuration.pullTimeout + gracePeriod, rest: rest,
-      isCatchingUp: isBulkPull && classes?.controlNodes.contains(peer) != false)
+      until: now + configuration.pullTimeout + gracePeriod, rest: rest, isCatchingUp: isBulkPull && isControlNode)
     effects.append(.send(.request(Array(requests.prefix(size))), to: peer))
   }
 

@@ -7,8 +7,9 @@ extension Registry {
   ) throws(PublishError) {
     let previous = owners[owner]
     var entry = node
-    entry.floor = max(
-      previous?.floor ?? .zero, keepsPreviousEntries ? .zero : EntryVersion(incarnation: incarnation, sequence: 1))
+    // A floor at this process's first version voids the entries of earlier processes. The floor never falls.
+    let wantedFloor: EntryVersion = keepsPreviousEntries ? .zero : EntryVersion(incarnation: incarnation, sequence: 1)
+    entry.floor = max(previous?.floor ?? .zero, wantedFloor)
     var written = [try write(.node(entry), key: .node(owner), sign: sign, at: now)]
     if let previous, !previous.certificates.isEmpty, previous.certificates != node.certificates {
       written += try rewriteOthers(sign: sign, at: now)

@@ -24,6 +24,7 @@ public struct AddressBook: Hashable, Sendable {
 
     public init(local: NodeName) { self.local = local }
 
+    /// Whether the node's CA is missing from a log that can be believed: one that has a leader and this node's own CA.
     fileprivate func isRemoved(_ node: NodeName) -> Bool { hasLeader && !trusted.contains(node) && trusted.contains(local) }
   }
 
@@ -46,10 +47,14 @@ public struct AddressBook: Hashable, Sendable {
   /// file was written, or the file may have been corrected since the host was last seen.
   public func seeds(_ known: Knowledge) -> [Seed] {
     let live = known.members.filter(\.state.isLive)
-    let owners = Dictionary(live.map { ($0.address, $0.name) }) { first, _ in first }
-    func isDialled(_ seed: Seed) -> Bool { seed.name != known.local && owners[seed.address, default: seed.name] == seed.name }
+    let liveNodeByAddress = Dictionary(live.map { ($0.address, $0.name) }) { first, _ in first }
+    func isDialled(_ seed: Seed) -> Bool {
+      let belongsToAnotherNode: Bool = liveNodeByAddress[seed.address, default: seed.name] != seed.name
+      return seed.name != known.local && !belongsToAnotherNode
+    }
     func isMember(_ seed: Seed) -> Bool { !known.departed.contains(seed.name) && !known.isRemoved(seed.name) }
     func isRemembered(_ seed: Seed) -> Bool { remembered(seed.name)?.address == seed.address }
+    // The remembered addresses come first, then those from the Raft log, the join token and the cluster file.
     let otherSeeds: [Seed] =
       (known.admitted.filter { !isRemembered($0) }.sorted { $0.name < $1.name } + known.contacts).filter(isMember)
       + known.listed

@@ -138,6 +138,7 @@ struct MemberTable: Hashable, Sendable {
   func pick(_ count: Int, using generator: inout SeededGenerator, where condition: (Entry) -> Bool) -> [Entry] {
     guard count > 0, !entries.isEmpty else { return [] }
     var picked: [Entry] = []
+    // A small table is shuffled. A large one is sampled a bounded number of times, which may miss a suitable member.
     if entries.count <= 2 * count + 16 {
       var candidates = Array(entries.indices)
       generator.shuffle(&candidates)

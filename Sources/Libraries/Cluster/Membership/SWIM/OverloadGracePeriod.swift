@@ -17,10 +17,13 @@ struct OverloadGracePeriod: Hashable, Sendable {
   /// A refutation within this time after a late timer counts as coinciding with it (see `severeMax`).
   private static let coincidenceWindow: Duration = .seconds(5)
 
+  /// The grace period is the greater of two levels. `sum` adds up the signs of overload, and is capped by `sumMax`. `severe`
+  /// follows very late timers and coinciding refutations up to `severeMax`, and decays faster.
   private var sum = Level(decayFactor: 5)
   private var severe = Level(decayFactor: 2)
   private var lateUntil: Instant = .zero
 
+  /// A duration that decays linearly, and reaches zero at `calmAt`.
   private struct Level: Hashable, Sendable {
     /// The decay rate: the grace period shrinks by one second in this many seconds.
     let decayFactor: UInt64

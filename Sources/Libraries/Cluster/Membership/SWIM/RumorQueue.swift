@@ -45,29 +45,30 @@ struct RumorQueue: Hashable, Sendable {
   /// bucket once nothing more can fit.
   mutating func take(bytesMax: Int, countMax: Int, transmissionsMax: Int) -> [Rumor] {
     var taken: [Rumor] = []
-    var left = bytesMax
-    var moved: [(told: Int, item: Item)] = []
-    for told in buckets.indices {
-      var kept: [Item] = []
-      while left >= Self.smallestBytes, taken.count < countMax, let item = buckets[told].popLast() {
-        if item.bytes <= left {
-          left -= item.bytes
+    var bytesLeft = bytesMax
+    var sent: [(transmissions: Int, item: Item)] = []
+    for transmissions in buckets.indices {
+      var tooLarge: [Item] = []
+      while bytesLeft >= Self.smallestBytes, taken.count < countMax, let item = buckets[transmissions].popLast() {
+        if item.bytes <= bytesLeft {
+          bytesLeft -= item.bytes
           taken.append(item.rumor)
-          moved.append((told + 1, item))
+          sent.append((transmissions + 1, item))
         } else {
-          kept.append(item)
+          tooLarge.append(item)
         }
       }
-      buckets[told] += kept.reversed()
+      buckets[transmissions] += tooLarge.reversed()
     }
-    for (told, item) in moved.reversed() {
-      guard told < transmissionsMax else {
+    // The rumours were taken newest first, so putting them back in reverse keeps each bucket oldest first.
+    for (transmissions, item) in sent.reversed() {
+      guard transmissions < transmissionsMax else {
         let name = item.rumor.subject
         subjects[name] = subjects[name].flatMap { $0 > 1 ? $0 - 1 : nil }
         continue
       }
-      while buckets.count <= told { buckets.append([]) }
-      buckets[told].append(item)
+      while buckets.count <= transmissions { buckets.append([]) }
+      buckets[transmissions].append(item)
     }
     return taken
   }

@@ -28,6 +28,7 @@ extension SWIM {
 
   // MARK: Alive
 
+  /// Applies a record that says a member is alive. If the record is new, the member becomes alive and the record spreads.
   mutating func applyAlive(_ record: MemberRecord, origin: Origin, at now: Instant, into effects: inout [Effect]) {
     if record.name == local.name {
       contradict(record, at: now, into: &effects)
@@ -48,6 +49,7 @@ extension SWIM {
     if origin == .firstHand {
       updated.ownIncarnation = record.incarnation
     } else if isFar(record.incarnation, for: entry) {
+      // The member has restarted, so what its former process reported no longer bounds its incarnation.
       updated.ownIncarnation = nil
     }
     table.set(updated)
@@ -57,6 +59,8 @@ extension SWIM {
     if !entry.state.isLive, linked == nil || origin == .firstHand { synchronise(with: record, at: now, into: &effects) }
   }
 
+  /// Whether the record replaces the one in the table. A suspicious second-hand record does not: it is reported, and the member
+  /// is asked for its own record.
   private mutating func isNews(
     _ record: MemberRecord, about entry: MemberTable.Entry, origin: Origin, at now: Instant, into effects: inout [Effect]
   ) -> Bool {
@@ -70,9 +74,12 @@ extension SWIM {
     case .hearsay:
       guard record.incarnation > entry.incarnation else { return false }
       // Only nodes that stay connected to a restarted member verify it. If all former peers dialled, handshakes would flood it.
-      if isFar(record.incarnation, for: entry), linked?.contains(record.name) != false {
+      let staysConnected: Bool = linked?.contains(record.name) ?? true
+      let hasMoved: Bool = record.address != entry.member.address || record.hosts != entry.member.hosts
+      let isKnownFirstHand: Bool = entry.ownIncarnation != nil
+      if isFar(record.incarnation, for: entry), staysConnected {
         effects.append(.claimRejected(.farIncarnation(record.name, claimed: record.incarnation)))
-      } else if record.address != entry.member.address || record.hosts != entry.member.hosts, entry.ownIncarnation != nil {
+      } else if hasMoved, isKnownFirstHand {
         effects.append(.claimRejected(.addressMoved(record.name, to: record.address)))
       } else {
         return true
@@ -126,6 +133,7 @@ extension SWIM {
       }
       entry.member.record.incarnation = incarnation
       table.set(entry)
+      // The member has refuted the present suspicion, so end it. The new accusation starts afresh below.
       if entry.state == .suspect { changeState(of: name, to: .alive, at: now, into: &effects) }
     }
     if table[name]?.state == .suspect {
@@ -199,9 +207,9 @@ extension SWIM {
   /// Only the owner raises its incarnation. A claim too near the end of the range is ignored: no correct node makes it.
   mutating func raiseIncarnation(above claimed: UInt64, at now: Instant, into effects: inout [Effect]) {
     let floor = max(claimed, local.incarnation)
-    guard floor <= MembershipLimits.incarnationMax - MembershipLimits.incarnationReserve || floor == local.incarnation,
-      floor < MembershipLimits.incarnationMax
-    else { return }
+    let leavesReserve: Bool = floor <= MembershipLimits.incarnationMax - MembershipLimits.incarnationReserve
+    let isOwnIncarnation: Bool = floor == local.incarnation
+    guard leavesReserve || isOwnIncarnation, floor < MembershipLimits.incarnationMax else { return }
     local.incarnation = floor + 1
     effects.append(.incarnationRaised(local.incarnation))
     guard !isLeaving else { return }
@@ -265,7 +273,7 @@ extension SWIM {
     }
     table.set(entry)
     if !old.state.isLive, state.isLive { arrived(name, at: now) }
-    // A restart raises the incarnation by far more than refutations do.
+    // A refuted accusation is a sign of overload, but a restart is not. A restart raises the incarnation by far more.
     if state == .alive, old.state == .suspect || old.state == .dead,
       entry.incarnation <= old.incarnation + MembershipLimits.refutationsInARow
     {

@@ -11,6 +11,8 @@ extension SWIM {
 
   // MARK: Receiving
 
+  /// Handles a datagram. It counts as a sign of life, and is served like a member's, only if it comes from the address that the
+  /// table has for its sender. Its rumours are applied in any case.
   mutating func receive(
     _ message: SWIMMessage, fromAddress address: NodeAddress, at now: Instant, into effects: inout [Effect]
   ) {
@@ -19,10 +21,10 @@ extension SWIM {
       return
     }
     lastDatagramAt = now
-    let known = table[message.sender]?.member
-    let isAtItsAddress = known?.address == address
+    let isAtItsAddress = table[message.sender]?.member.address == address
     if isAtItsAddress { heard(from: message.sender, at: now) }
     for rumor in message.rumors { apply(rumor, from: message.sender, at: now, into: &effects) }
+    // Look the sender up again, because the rumours may have changed its record.
     let path: ReplyPath =
       if isAtItsAddress, let member = table[message.sender]?.member { .datagram(member) } else { .unknown(address) }
     switch message.body {
@@ -37,6 +39,7 @@ extension SWIM {
     compareRegistry(with: message, into: &effects)
   }
 
+  /// Handles a message on a link, whose handshake has authenticated the peer.
   mutating func receive(_ message: SWIMMessage, fromPeer peer: NodeName, at now: Instant, into effects: inout [Effect]) {
     guard message.sender == peer, peer != local.name else {
       effects.append(.claimRejected(.senderMismatch(claimed: message.sender, peer: peer)))
@@ -44,9 +47,11 @@ extension SWIM {
     }
     table.heard(peer, at: now)
     for rumor in message.rumors { apply(rumor, from: peer, at: now, into: &effects) }
-    // If UDP is blocked, nodes not connected to this one can learn of its refutation only through this peer's gossip.
-    if linked != nil, !isLeaving, let member = table[peer]?.member, message.rumors.contains(where: { $0.subject == local.name })
-    {
+    // Answer a rumour about this node with its own record. If UDP is blocked, the nodes that have no link to this one can learn
+    // of the refutation only through this peer's gossip.
+    let linksToAllMembers: Bool = linked == nil
+    let hasRumorAboutThisNode: Bool = message.rumors.contains { $0.subject == local.name }
+    if !linksToAllMembers, hasRumorAboutThisNode, !isLeaving, let member = table[peer]?.member {
       effects.append(.sendStream(self.message(.introduction(local, wantsReply: false)), to: peer, at: member.address))
     }
     switch message.body {
@@ -98,14 +103,14 @@ extension SWIM {
 
   /// Selects the rumours that fit in one datagram: first those the receiver must know, then the least transmitted.
   private mutating func piggyback(for member: Member, body: SWIMMessage.Body, telling extra: Rumor?) -> [Rumor] {
-    var first: [Rumor] = []
-    if let extra { first.append(extra) }
-    if let accusation = accusation(of: member), accusation != extra { first.append(accusation) }
-    let used = SWIMMessage.headerBytes(sender: local.name) + body.bytesMax + first.reduce(0) { $0 + $1.encodedBytes }
-    let rest = rumors.take(
-      bytesMax: MembershipLimits.datagramBytesMax - used, countMax: MembershipLimits.rumorsPerMessageMax - first.count,
+    var required: [Rumor] = []
+    if let extra { required.append(extra) }
+    if let accusation = accusation(of: member), accusation != extra { required.append(accusation) }
+    let usedBytes = SWIMMessage.headerBytes(sender: local.name) + body.bytesMax + required.reduce(0) { $0 + $1.encodedBytes }
+    let queued = rumors.take(
+      bytesMax: MembershipLimits.datagramBytesMax - usedBytes, countMax: MembershipLimits.rumorsPerMessageMax - required.count,
       transmissionsMax: configuration.retransmitFactor * Self.digits(liveCount))
-    return first + rest.filter { !first.contains($0) }
+    return required + queued.filter { !required.contains($0) }
   }
 
   mutating func sendDatagram(

@@ -40,10 +40,13 @@ extension SWIM {
     arrivals = arrivals.filter { now - $0.value < MembershipLimits.settlingTime }
     let interval = synchroniseInterval
     nextSynchroniseAt = now + generator.duration(in: (interval * 3 / 4)...(interval * 5 / 4))
-    let near: [MemberTable.Entry] = (linked ?? []).compactMap { table[$0] }.filter {
+    // Prefer a member that this node has a link to anyway.
+    let linkedWitnesses: [MemberTable.Entry] = (linked ?? []).compactMap { table[$0] }.filter {
       $0.state == .alive && isBelieved($0.member.name)
     }
-    guard let partner = near.isEmpty ? pickWitnesses(1).first : near[generator.index(below: near.count)] else { return }
+    let partner: MemberTable.Entry? =
+      linkedWitnesses.isEmpty ? pickWitnesses(1).first : linkedWitnesses[generator.index(below: linkedWitnesses.count)]
+    guard let partner else { return }
     synchronise(with: partner.member.record, at: now, into: &effects)
   }
 
@@ -110,10 +113,12 @@ extension SWIM {
     if wantsReply {
       sendStream(.introduction(local, wantsReply: false), to: entry.member, into: &effects)
     } else if entry.state != .alive {
+      // The peer's record did not refute what this node thinks of it. The message carries that accusation, so that it can.
       sendStream(.gossip, to: entry.member, into: &effects)
     }
   }
 
+  /// Exchanges member tables with an unknown seed, and records with a known peer that has a new incarnation or is not alive.
   mutating func linkOpened(with peer: NodeName, incarnation: UInt64, at now: Instant, into effects: inout [Effect]) {
     guard peer != local.name else { return }
     table.heard(peer, at: now)
@@ -151,7 +156,8 @@ extension SWIM {
     let dead = table.pick(1, using: &generator) { $0.state == .dead }
     let absent = seeds.filter { table[$0.name].map { !$0.state.isLive } ?? true }
     if !dead.isEmpty || !absent.isEmpty { scheduleKnock(at: now) }
-    // As in Serf, absent nodes get as many reconnection attempts from a large cluster as from a small one.
+    // Where nodes link to only some members, only a random few dial. As in Serf, an absent node then gets as many attempts from
+    // a large cluster as from a small one.
     let dials: Bool = knocks % 4 == 0 && (linked == nil || generator.index(below: liveCount) < TopologyLimits.keptLinksMax)
     if let member = dead.first?.member {
       sendDatagram(.gossip, to: member, into: &effects)

@@ -141,11 +141,14 @@ extension SWIM {
     return helpers.map(\.member.name)
   }
 
-  /// Whether to also probe over TCP. All nodes verify a suspicion at once, so only connected ones do, unless UDP is blocked.
+  /// Whether to also probe over TCP. That is always allowed if a link to the target is kept anyway, or if UDP seems blocked.
+  /// Otherwise it costs a handshake, so only a regular probe may dial, since all nodes verify a suspicion at once. Overload
+  /// makes those dials rarer, and severe overload stops them.
   private mutating func mayUseLink(for probe: Probe, at now: Instant) -> Bool {
-    guard let linked, !linked.contains(probe.target),
-      now - lastDatagramAt < MembershipLimits.deafness + gracePeriod(at: now)
-    else { return true }
+    let keepsLinkToTarget: Bool = linked?.contains(probe.target) ?? true
+    if keepsLinkToTarget { return true }
+    let receivesDatagrams: Bool = now - lastDatagramAt < MembershipLimits.deafness + gracePeriod(at: now)
+    if !receivesDatagrams { return true }
     guard probe.kind == .regular, now >= dialAllowedAt, gracePeriod(at: now) < MembershipLimits.deafness else { return false }
     dialAllowedAt = now + gracePeriod(at: now)
     return true

@@ -18,6 +18,7 @@ extension SWIM {
     }
   }
 
+  /// The bounds of a new suspicion's timeout, and the number of confirmations that is `expected` to bring it to the shortest.
   func beginningTimeouts() -> (shortest: Duration, longest: Duration, expected: Int) {
     // memberlist scales with log10(n): rumors and refutations take more rounds in a larger cluster.
     let digits = Self.digits(liveCount)
@@ -62,6 +63,8 @@ extension SWIM {
     }
   }
 
+  /// The extra time that a member gets to answer: this node's grace period, and more for a newcomer. A member that seems to
+  /// have crashed gets none.
   func gracePeriod(with entry: MemberTable.Entry, at now: Instant) -> Duration {
     guard !entry.isLinkReset else { return .zero }
     let isSettling: Bool = arrivals[entry.member.name].map { now - $0 < MembershipLimits.settlingTime } ?? false

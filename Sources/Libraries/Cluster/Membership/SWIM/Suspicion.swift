@@ -9,7 +9,7 @@ struct Suspicion: Hashable, Sendable {
   private let longest: Duration
   /// K: confirmations that bring the suspicion to its shortest.
   private let expected: Int
-  /// The nodes that suspect the member, including the first. The list is sorted and bounded.
+  /// The nodes that suspect the member, in the order in which their accusations arrived. The list is bounded.
   private(set) var accusers: [NodeName]
   /// The time that this node was stalled during the suspicion, which is added to the deadline.
   private var allowance: Duration = .zero
