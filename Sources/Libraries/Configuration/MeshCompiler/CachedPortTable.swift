@@ -51,7 +51,10 @@ struct CachedPortTable {
     if let virtualHost, replace(virtualHost) { return true }
     let place = members[revised.host]?.place
     if isRival { return false }
-    let wantsDomainOfOther = virtualHost?.domains.contains { (table.owner(of: $0) ?? place) != place } ?? false
+    let wantsDomainOfOther: Bool = (virtualHost?.domains ?? []).contains { domain in
+      guard let owner = table.owner(of: domain) else { return false }
+      return owner != place
+    }
     if wantsDomainOfOther { return false }
     if let place { remove(at: place) }
     guard let virtualHost else { return true }
@@ -62,6 +65,7 @@ struct CachedPortTable {
     return true
   }
 
+  /// Removes a virtual host. The last one takes its index.
   private mutating func remove(at place: Int) {
     table.remove(at: place)
     hosts.swapAt(place, hosts.count - 1)

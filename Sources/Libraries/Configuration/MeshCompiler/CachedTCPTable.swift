@@ -38,6 +38,7 @@ struct CachedTCPTable {
   /// Adds, replaces or removes a service. Returns false without changes if host ordering requires a full rebuild.
   mutating func put(_ new: CachedTCPService?, as revised: RevisedHost) -> Bool {
     let place = places[revised.host]
+    // A service that is still found by the same names is replaced where it is.
     if let new, let place, !revised.isRenamed, new.service.recognition == services[place].service.recognition {
       if services[place] !== new {
         services[place] = new
@@ -46,9 +47,13 @@ struct CachedTCPTable {
       return true
     }
     let names = new?.names.map { Array($0.utf8) } ?? []
-    guard !rivals.contains(revised.host), new?.service.hasManyAddresses != true,
-      names.allSatisfy({ (table.hosts[$0] ?? place) == place })
-    else { return false }
+    let dependsOnOrder: Bool = rivals.contains(revised.host) || new?.service.hasManyAddresses == true
+    if dependsOnOrder { return false }
+    let wantsNameOfOther: Bool = names.contains { name in
+      guard let owner = table.hosts[name] else { return false }
+      return owner != place
+    }
+    if wantsNameOfOther { return false }
     if let place { remove(at: place) }
     guard let new else { return true }
     isInOrder = false
@@ -59,6 +64,7 @@ struct CachedTCPTable {
     return true
   }
 
+  /// Removes a service. The last one takes its index.
   private mutating func remove(at place: Int) {
     isInOrder = false
     let last = services.count - 1
@@ -69,7 +75,8 @@ struct CachedTCPTable {
     table.removeService(at: place)
     services.swapAt(place, last)
     places[services[place].service.host] = place
-    places[services.removeLast().service.host] = nil
+    let removed = services.removeLast()
+    places[removed.service.host] = nil
   }
 }
 

@@ -14,8 +14,8 @@ extension ClusterPool {
   ) {
     let egressAuthorizers = leaving.values.flatMap(\.askedServices)
     for index in workloads.indices {
-      let own = gateways.filter { $0.localWorkload == index }.flatMap { [$0.access] + $0.accessByGateway }
-      let access = [workloads[index].access] + workloads[index].accessByService.values + own
+      let ofListeners = gateways.filter { $0.localWorkload == index }.flatMap { [$0.access] + $0.accessByGateway }
+      let access = [workloads[index].access] + workloads[index].accessByService.values + ofListeners
       let telemetryReceivers = workloads[index].telemetry?.receivers ?? []
       let services = Set(
         access.flatMap(\.askedServices) + (workloads[index].patches?.askedServices ?? []) + egressAuthorizers
@@ -26,13 +26,14 @@ extension ClusterPool {
       for service in services.sorted(by: { "\($0)" < "\($1)" }) {
         guard let cluster = cluster(of: service, client: scope, domain) else { continue }
         workloads[index].calledServices[service] = cluster
-        // An external authorizer cannot authorize the check calls that are sent to it.
-        guard let behind = inputs[cluster]?.service else { continue }
-        if var own = leaving[behind] ?? leaving[AccessPolicies.otherServices], own.askedServices.contains(service) {
-          own.stopAsking(service)
-          leaving[behind] = own
+        // An external authorizer cannot authorize the check calls that are sent to it. So stop asking it about calls that leave
+        // the mesh for it, and about calls to a workload that is one of its endpoints.
+        guard let serviceIndex = inputs[cluster]?.service else { continue }
+        if var egress = leaving[serviceIndex] ?? leaving[AccessPolicies.otherServices], egress.askedServices.contains(service) {
+          egress.stopAsking(service)
+          leaving[serviceIndex] = egress
         }
-        guard workloads[index].services.contains(behind) else { continue }
+        guard workloads[index].services.contains(serviceIndex) else { continue }
         workloads[index].access.stopAsking(service)
         for key in workloads[index].accessByService.keys { workloads[index].accessByService[key]?.stopAsking(service) }
         workloads[index].patches?.stopAsking(service)
@@ -45,16 +46,17 @@ extension ClusterPool {
   /// Resolves a service that the proxy itself calls. Such calls ignore `exportTo` and Sidecar scoping.
   private mutating func cluster(of service: CalledService, client: ClientScope, _ domain: String) -> ClusterIndex? {
     // Istio's own default address of Zipkin leaves out the domain: `zipkin.istio-system:9411`.
-    let shared = [service.host, "\(service.host).svc.\(domain)"].first { !catalog.services(named: $0).isEmpty }
-    let host = shared ?? service.host
-    let candidates = catalog.services(named: host, for: shared == nil ? client.namespace : nil).filter { index in
+    let meshWideHost = [service.host, "\(service.host).svc.\(domain)"].first { !catalog.services(named: $0).isEmpty }
+    let host = meshWideHost ?? service.host
+    // The ServiceEntries of the client's team count only if nobody else defines the host.
+    let candidates = catalog.services(named: host, for: meshWideHost == nil ? client.namespace : nil).filter { index in
       service.namespace.map { $0 == catalog.entries[index].service.namespace } ?? true
     }
-    let own = candidates.count == 1 ? candidates[0] : catalog.index(ofHost: host, seenFrom: client.namespace)
-    guard let own, candidates.contains(own),
-      let port = catalog.entries[own].service.port(service.port)
-    else { return nil }
-    return cluster(service: own, port: port, subset: nil, client: client)
+    let chosen = candidates.count == 1 ? candidates[0] : catalog.index(ofHost: host, seenFrom: client.namespace)
+    guard let chosen, candidates.contains(chosen), let port = catalog.entries[chosen].service.port(service.port) else {
+      return nil
+    }
+    return cluster(service: chosen, port: port, subset: nil, client: client)
   }
 }
 

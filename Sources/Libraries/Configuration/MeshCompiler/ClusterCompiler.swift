@@ -20,6 +20,7 @@ final class ClusterCompiler: Sendable {
       connectionPool: policies.connectionPool(nil), outlierDetection: nil, tls: .disabled, destinationRule: nil)
   }
 
+  /// Compiles one cluster: collects the port's endpoints, narrows them to the subset, ranks them, and adds the traffic policy.
   func cluster(_ input: ClusterInput) -> Cluster {
     let entry = input.key.isUDP ? input.entry.overUDP : input.entry
     let port = entry.service.ports.firstIndex { $0.number == input.key.port }
@@ -32,16 +33,18 @@ final class ClusterCompiler: Sendable {
       port.map { endpoints.endpoints(of: entry, port: $0) } ?? endpoints.endpoints(of: entry, undeclaredPort: input.key.port)
     var clientLabels: [String: String] = input.client.labels
     let spansSites: Bool = members.contains { $0.site != nil }
-    if spansSites || subset?.labels[RemoteSite.label] != nil {
-      let own: [String: String] = [RemoteSite.label: entry.span?.ownSite?.string ?? settings.snapshot.cluster]
-      clientLabels.merge(own) { written, _ in written }
-      for index in members.indices { members[index].labels.merge(own) { written, _ in written } }
-      if entry.span?.isOfGuests != true, subset?.labels[RemoteSite.label] == nil {
-        members.removeAll { $0.site?.relation == .guest }
-      }
+    let subsetNamesSite: Bool = subset?.labels[RemoteSite.label] != nil
+    if spansSites || subsetNamesSite {
+      // Label the client and the local endpoints with this site, so that subsets and priorities can tell the sites apart.
+      let ownSiteLabel: [String: String] = [RemoteSite.label: entry.span?.ownSite?.string ?? settings.snapshot.cluster]
+      clientLabels.merge(ownSiteLabel) { written, _ in written }
+      for index in members.indices { members[index].labels.merge(ownSiteLabel) { written, _ in written } }
+      let mayCallGuestSites: Bool = entry.span?.isOfGuests == true || subsetNamesSite
+      if !mayCallGuestSites { members.removeAll { $0.site?.relation == .guest } }
     }
     if let subset { members = members.filter { Labels.match(subset.labels, $0.labels) } }
     if let release = entry.release { members = release.endpoints(among: members, isSubset: subset != nil) }
+    // Without a healthy endpoint, use those of last resort, unless the service's requests wait for an endpoint.
     if entry.service.endpointWait == nil, !members.contains(where: { $0.endpoint.health == .healthy }) {
       for index in members.indices where members[index].isLastResort { members[index].endpoint.health = .healthy }
     }
@@ -67,6 +70,7 @@ final class ClusterCompiler: Sendable {
       outlierDetection: outlier,
       tls: input.key.backendTLS ?? policies.tls(blocks.tls, entryNames: entry.subjectAltNames),
       destinationRule: input.rule?.name)
+    // Fill in what an ISTIO_MUTUAL rule leaves open: the server name, and the identities to expect.
     if case .istioMutual(let name, let names) = cluster.tls {
       let accounts = blocks.tls?.subjectAltNames.isEmpty == true ? identities(writtenFor: entry) : []
       cluster.tls = .istioMutual(

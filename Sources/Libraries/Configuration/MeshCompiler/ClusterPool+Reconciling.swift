@@ -17,14 +17,15 @@ extension ClusterPool {
 
   mutating func keys(of service: Int, for client: ClientScope) -> [Key] { neededClusters(of: service, for: client).map(\.key) }
 
+  /// One cluster for each port and subset of the service. A gateway also needs them per Gateway with its own TLS settings.
   private mutating func neededClusters(of service: Int, for client: ClientScope) -> [DesiredCluster] {
     let entry = catalog.entries[service]
     var needed: [DesiredCluster] = []
     if client.isGateway, client.gateway == nil {
       for gateway in backendTLS.gateways(calling: entry.service.host) {
-        var own = client
-        own.gateway = gateway
-        needed += neededClusters(of: service, for: own)
+        var throughGateway = client
+        throughGateway.gateway = gateway
+        needed += neededClusters(of: service, for: throughGateway)
       }
     }
     let rule = rule(forService: service, client: client)
@@ -48,7 +49,8 @@ extension ClusterPool {
   private mutating func require(_ desired: DesiredCluster) {
     guard let known = byKey[desired.key] else {
       // Defer adding while the service has an unused cluster, which may be reused for this one.
-      if byService[desired.key.service]?.allSatisfy(used.contains) ?? true { _ = add(desired) } else { missing.append(desired) }
+      let hasUnusedCluster: Bool = (byService[desired.key.service] ?? []).contains { !used.contains($0) }
+      if hasUnusedCluster { missing.append(desired) } else { _ = add(desired) }
       return
     }
     used.insert(known)
@@ -85,6 +87,7 @@ extension ClusterPool {
     return drop(stale)
   }
 
+  /// The clusters of the reconciled hosts and of departed services that no client has required.
   private func unused() -> Set<ClusterIndex> {
     guard let reconciling else { return used.count == clusters.count ? [] : Set(clusters.indices).subtracting(used) }
     let present = reconciling.flatMap { catalog.byHost[$0] ?? [] }.map { catalog.entries[$0].id }
@@ -92,6 +95,7 @@ extension ClusterPool {
     return Set(affected).subtracting(used)
   }
 
+  /// Removes clusters, moving the last one into each gap. Returns the hosts of the moved clusters, with their aliases.
   private mutating func drop(_ stale: Set<ClusterIndex>) -> Set<String> {
     var moves: Set<String> = []
     for index in stale.sorted(by: >) {

@@ -35,11 +35,13 @@ struct ClusterPool {
   var members: [ServiceID: (entry: ServiceCatalog.Entry, workloads: [WorkloadStore.Entry], EndpointAddresses)] = [:]
   /// Hosts whose clusters are being reconciled; nil: all.
   var reconciling: Set<String>? = []
+  /// While reconciling: the clusters that clients have required, and the required ones whose creation is deferred.
   var used: Set<ClusterIndex> = []
   var missing: [DesiredCluster] = []
   /// A cache of DestinationRule lookups, valid for one compilation.
   var ruleByScope: [ScopeKey: DestinationRuleIndex.Merged?] = [:]
   var answers: [ClientScope: [DestinationQuery: DestinationAnswer]] = [:]
+  /// The destinations resolved inside `recording`, and nil outside of it.
   var recorded: [DestinationQuery]?
   /// Running totals of the clusters built, the clusters compiled eagerly, and the destinations resolved.
   private(set) var built = 0
@@ -154,6 +156,7 @@ struct ClusterPool {
       compiler: compiler)
   }
 
+  /// Looks up what the addresses of a service's configured endpoints stand for: DNS results, mesh workloads or other services.
   private func endpointAddresses(of entry: ServiceCatalog.Entry) -> EndpointAddresses {
     var found = EndpointAddresses()
     for name in entry.resolvedNames { found.names[name] = names[name] }

@@ -26,11 +26,14 @@ struct CompiledGateways {
   ) {
     let routedHosts: Set<String>? = invalidated.map { hostsRoutedTo(among: $0) }
     if invalidation.routeRules { for client in caches.keys { caches[client]?.httpRoutes = [:] } }
-    let isAffected: Bool = invalidation.gateways || routedHosts != [] || edited.contains(where: \.isForGateways)
+    let destinationsMayHaveChanged: Bool = routedHosts?.isEmpty != true
+    let isAffected: Bool = invalidation.gateways || destinationsMayHaveChanged || edited.contains(where: \.isForGateways)
     guard isAffected else { return renumber(local) }
+    // Without a delta, every table is compiled anew.
     let delta = invalidation.gateways ? nil : routedHosts.map { GatewayCompiler.Delta(edited: edited, invalidated: $0) }
     let queries = pool.recording { compile(local, routedHosts, delta, sources, &$0) }.queries
-    if invalidated == nil { destinations = [] }
+    let reusedNothing: Bool = invalidated == nil
+    if reusedNothing { destinations = [] }
     destinations.formUnion(queries.lazy.map(\.host))
   }
 
@@ -54,6 +57,7 @@ struct CompiledGateways {
     Dictionary(uniqueKeysWithValues: local.indices.filter { local[$0].isGateway }.map { ($0, local[$0].key) })
   }
 
+  /// Compiles each gateway's Istio and Gateway API listeners, and then shares the node's ports among the gateways.
   private mutating func compile(
     _ local: [LocalClient], _ invalidated: Set<String>?, _ delta: GatewayCompiler.Delta?, _ sources: RouteSources,
     _ pool: inout ClusterPool
@@ -63,11 +67,11 @@ struct CompiledGateways {
     var ports = GatewayPorts(sources.settings)
     let created = Dictionary(sources.gatewayObjects.map { ($0.key, $0.created) }) { first, _ in first }
     let secrets = SecretTable(sources.gatewayObjects)
-    var known: Set<Client> = []
+    var presentClients: Set<Client> = []
     for (index, gateway) in local.enumerated() where gateway.isGateway {
       guard let workload = pool.workloads.local[gateway.key] else { continue }
       let client = Client(key: gateway.key, scope: gateway.scope)
-      known.insert(client)
+      presentClients.insert(client)
       let compiler = GatewayCompiler(
         catalog: pool.catalog, virtualServices: sources.virtualServices, settings: sources.settings, compiler: sources.compiler,
         objects: sources.gatewayObjects, secrets: secrets, workload: pool.workloads.entries[workload].record,
@@ -76,7 +80,8 @@ struct CompiledGateways {
       var found = caches[client, default: VirtualHostCache()].sharing(with: nil, invalidated: invalidated) { cache in
         compiler.compile(servers, &cache, pool: &pool, findings: &findings)
       }
-      if invalidated != [] { caches[client]?.httpRoutes = [:] }
+      let destinationsMayHaveChanged: Bool = invalidated?.isEmpty != true
+      if destinationsMayHaveChanged { caches[client]?.httpRoutes = [:] }
       if let gatewayAPI = sources.gatewayAPI {
         let rules = GatewayAPI.HTTPRouteCompiler(gatewayAPI, sources.settings, reusing: caches[client]?.httpRoutes ?? [:])
         let added = compiler.compile(
@@ -91,7 +96,7 @@ struct CompiledGateways {
     listeners = ports.listeners
     displacedPorts = ports.displaced
     findings += ports.findings
-    caches = caches.filter { known.contains($0.key) }
+    caches = caches.filter { presentClients.contains($0.key) }
   }
 }
 

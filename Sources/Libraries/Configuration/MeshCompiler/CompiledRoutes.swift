@@ -53,20 +53,23 @@ struct CompiledRoutes {
     _ local: inout [LocalClient], _ edited: [VirtualServiceIndex.Entry], _ invalidation: Invalidation, _ sources: RouteSources,
     pool: inout ClusterPool
   ) {
-    let before = clients
+    let formerClients = clients
     assignTables(&local)
-    if clients == before, edited.isEmpty, invalidation.isNothing { return }
-    let hadClients = !before.isEmpty
-    let turnover = assignScopes(TableSharing(sources, pool), after: before)
+    if clients == formerClients, edited.isEmpty, invalidation.isNothing { return }
+    let hadClients = !formerClients.isEmpty
+    let turnover = assignScopes(TableSharing(sources, pool), after: formerClients)
     var invalidation = invalidation
     for (scope, client) in turnover.heirs {
-      // An edited VirtualService may have applied to this client alone. Its new scope would not see that, so all hosts are visited.
+      // An edited VirtualService may have applied to this client alone, which its new scope would not notice. Any entry in
+      // `hostsByClient`, even an empty one, makes `updateTables` visit all of the scope's hosts.
       let mayHaveLostRoutes = scope != client && !edited.isEmpty
       invalidation.hostsByClient[scope] = invalidation.hostsByClient[client] ?? (mayHaveLostRoutes ? [] : nil)
     }
     let compilers = scopes.map { MeshRouteCompiler($0, sources, catalog: pool.catalog) }
     let departed = turnover.departed.map { MeshRouteCompiler($0, sources, catalog: pool.catalog) }
-    let isAnotherKindOfNode = hadClients == clients.isEmpty || turnover.departed.contains(where: \.isGateway)
+    // Which clusters a node needs depends on whether it has workloads and gateways, so such a change reconciles all of them.
+    let gainedFirstOrLostLastClient: Bool = hadClients == clients.isEmpty
+    let isAnotherKindOfNode = gainedFirstOrLostLastClient || turnover.departed.contains(where: \.isGateway)
     if isAnotherKindOfNode { invalidation.gateways = true }
     let moved = reconcileClusters(compilers, departed: departed, isAnotherKindOfNode ? .all : invalidation, &pool)
     let hosts = invalidation.hosts?.union(moved)
@@ -150,6 +153,7 @@ struct CompiledRoutes {
   private func reconcileClusters(
     _ compilers: [MeshRouteCompiler], departed: [MeshRouteCompiler], _ invalidation: Invalidation, _ pool: inout ClusterPool
   ) -> Set<String> {
+    // The hosts whose clusters are reconciled. Nil means all.
     var hosts = invalidation.hosts
     for seen in invalidation.hostsByClient.values { hosts?.formUnion(seen) }
     if hosts != nil, let remaining = compilers.first {
@@ -172,28 +176,31 @@ struct CompiledRoutes {
     return pool.reconcile()
   }
 
+  /// Revises each scope's tables host by host if possible, and otherwise compiles them anew. Existing scopes go first, so that
+  /// new ones can take over their virtual hosts.
+  ///
   /// - Parameter hosts: the hosts that may now resolve to other clusters, or nil if any host may.
   private mutating func updateTables(
     _ compilers: [MeshRouteCompiler], departed: [ClientScope], _ edited: [VirtualServiceIndex.Entry], _ hosts: Set<String>?,
     _ invalidation: Invalidation, _ sources: RouteSources, _ pool: inout ClusterPool
   ) {
-    let known = compilers.filter { compiled[$0.client] != nil }
+    let existing = compilers.filter { compiled[$0.client] != nil }
     let arrived = compilers.filter { compiled[$0.client] == nil }
     var peers = Peers(departed: departed)
-    for compiler in known + arrived {
+    for compiler in existing + arrived {
       let scope = compiler.client
-      let seen = invalidation.hostsByClient[scope]
-      let invalidated = hosts.map { $0.union(seen ?? []) }
+      let shownOrHidden = invalidation.hostsByClient[scope]
+      let invalidated = hosts.map { $0.union(shownOrHidden ?? []) }
       let peer = peers.peer(of: scope).flatMap { compiled[$0]?.cache }
-      let mayRevise = compiled[scope] != nil && seen == nil
-      var own = compiled.removeValue(forKey: scope) ?? ClientTables()
+      let mayRevise = compiled[scope] != nil && shownOrHidden == nil
+      var ofScope = compiled.removeValue(forKey: scope) ?? ClientTables()
       var isRevised = false
       if mayRevise, let invalidated {
-        isRevised = own.revise(
+        isRevised = ofScope.revise(
           compiler, edited: edited, invalidated: invalidated, renamed: invalidation.renamed, peer: peer, sources, &pool)
       }
-      if !isRevised { own.compile(compiler, invalidated: invalidated, peer: peer, sources, &pool) }
-      compiled[scope] = own
+      if !isRevised { ofScope.compile(compiler, invalidated: invalidated, peer: peer, sources, &pool) }
+      compiled[scope] = ofScope
       peers.add(scope)
     }
   }

@@ -105,6 +105,7 @@ struct ConfiguredEndpoints {
     // A team may not choose endpoint addresses for callers in other namespaces.
     if teams.contains(service.namespace), !entry.exportTo.isSubset(of: [service.namespace]) { return entry }
     let selector = entry.selector
+    // A WorkloadEntry must have every label of the selector, so it suffices to search the smallest of their groups.
     let candidates = Self.groups(selector, in: service.namespace).map { members[$0] ?? [] }.min { $0.count < $1.count }
     var found = oldestFirst(candidates).filter { Labels.match(selector, $0.labels) }.flatMap(\.endpoints)
     if service.origin == .kubernetesService {

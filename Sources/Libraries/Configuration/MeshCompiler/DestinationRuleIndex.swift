@@ -48,6 +48,7 @@ struct DestinationRuleIndex: Sendable {
 
   /// Applies the changed objects, and returns the hosts and wildcards whose rules have changed.
   mutating func update(_ changed: Set<ObjectKey>, _ objects: ConfigStore) -> Set<String> {
+    // The objects of each affected group, as they are after the change.
     var members: [Place: [VersionedObject]] = [:]
     for key in changed {
       if let place = places.removeValue(forKey: key) {
@@ -70,7 +71,7 @@ struct DestinationRuleIndex: Sendable {
     return Set(members.keys.map(\.host))
   }
 
-  /// Rules with a workload selector first, then by age.
+  /// Merges the DestinationRules of one host and namespace: those with a workload selector first, and then by age.
   private func group(_ objects: [VersionedObject], host: String) -> Group {
     let rules = objects.compactMap { held -> (held: VersionedObject, rule: DestinationRule)? in
       guard case .destinationRule(let rule) = held.stored.object.spec else { return nil }

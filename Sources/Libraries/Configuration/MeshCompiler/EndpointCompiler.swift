@@ -157,6 +157,7 @@ struct EndpointCompiler {
     at address: String, _ port: UInt16, of entry: ServiceCatalog.Entry, labels: [String: String], locality: Locality,
     weight: UInt32, serviceAccount: String = ""
   ) -> [Labelled] {
+    // The address is the host name of a mesh service.
     if let named = addresses.services[address.lowercased()],
       let index = named.entry.service.ports.firstIndex(where: { $0.number == port })
     {
@@ -169,6 +170,7 @@ struct EndpointCompiler {
       // If no valid identity can be formed, no traffic may be sent.
       let namespace = entry.service.namespace
       guard let place = member.place.under(serviceAccount, namespace: namespace, trustDomain: trustDomain) else { return [] }
+      // A locality in the configuration overrides the workload's own.
       let isPlaced = !locality.region.isEmpty
       let own = Endpoint.Place(
         key: place.key, address: place.address, port: place.port, workload: place.workload, isLocal: place.isLocal,

@@ -74,10 +74,9 @@ struct FilterCompiler: Sendable {
       binding.filter.code = .wasm(plugin)
     }
     let group: Group = binding.phase == .admitted && written.phase != .stats ? .unspecified : .named
-    entries.append(
-      Entry(
-        namespace: namespace, target: written.target, binding: binding, group: group,
-        priority: written.priority.map { -$0 } ?? .max))
+    // Entries are sorted in ascending order, but a higher priority runs earlier, and a filter without one runs last.
+    let rank: Int = written.priority.map { -$0 } ?? .max
+    entries.append(Entry(namespace: namespace, target: written.target, binding: binding, group: group, priority: rank))
   }
 
   /// Loads an EnvoyFilter patch's code for the workloads that may need it. `WorkloadPatches` decides where it runs.
@@ -107,6 +106,7 @@ struct FilterCompiler: Sendable {
     }
   }
 
+  /// Gives each workload its filters, and the clusters that those filters may call.
   func apply(
     to workloads: inout [LocalWorkload], _ gateways: [GatewayListener], _ clients: [LocalClient], _ objects: ConfigStore,
     _ pool: inout ClusterPool
@@ -117,7 +117,7 @@ struct FilterCompiler: Sendable {
     for index in workloads.indices {
       let record = pool.workloads.entries[workloads[index].workload].record
       let listeners = gateways.filter { $0.localWorkload == index }
-      let own = pool.catalog.services(of: record)
+      let ownServices = pool.catalog.services(of: record)
       let reach = WorkloadReach(of: record, listeners, objects, pool.catalog, selection)
       workloads[index].filters = entries.compactMap { binding(of: $0, for: record, reach) }
       guard workloads[index].filters.contains(where: \.filter.mayCallServices),
@@ -131,7 +131,7 @@ struct FilterCompiler: Sendable {
         guard case .processor(let processor) = binding.filter.code, let cluster = clusters[processor.cluster] else {
           return false
         }
-        return own.contains { $0 == pool.inputs[cluster]?.service }
+        return ownServices.contains { $0 == pool.inputs[cluster]?.service }
       }
     }
   }
@@ -160,7 +160,8 @@ struct FilterCompiler: Sendable {
         }
       }
     }
-    // All namespaces' filters share one table of cluster names, so protect the names that the root namespace defines.
+    // Add the names of the clusters that EnvoyFilters define. The filters of all namespaces share this table, so a name that
+    // the root namespace has defined for this workload cannot be redefined by another namespace.
     var namesOfRoot: Set<String> = []
     for (namespace, target, alias) in aliases
     where namespace == scope.namespace || namespace == selection.rootNamespace

@@ -134,11 +134,13 @@ struct GatewayCompiler {
   /// if the gateway would listen exactly there without it.
   private func place(of server: Gateway.Server, at port: UInt16?) -> GatewayBinding {
     guard let port else { return GatewayBinding(port: 0, bind: server.bind) }
-    let own = GatewayLabels.addresses(workload.labels)
-    let isImplied =
-      own.isEmpty
-      ? server.bind == settings.localAddress && settings.secondAddress == nil
-      : NodePorts.isEveryAddress(server.bind) || own == [server.bind ?? ""]
+    let ownAddresses = GatewayLabels.addresses(workload.labels)
+    let isImplied: Bool =
+      if ownAddresses.isEmpty {
+        server.bind == settings.localAddress && settings.secondAddress == nil
+      } else {
+        NodePorts.isEveryAddress(server.bind) || ownAddresses == [server.bind ?? ""]
+      }
     return GatewayBinding(port: port, bind: isImplied ? nil : server.bind)
   }
 
@@ -153,6 +155,9 @@ struct GatewayCompiler {
     return workload.ownGatewayPort(for: number)
   }
 
+  /// Compiles the route table of a listener's servers. With a `delta`, only the hosts that it concerns are compiled again.
+  ///
+  /// - Parameter all: all servers of the port, which may withhold hosts from a team's wildcard.
   func table(
     _ listener: Listener, among all: [Listener.Item], at opened: GatewayBinding, _ cache: inout VirtualHostCache,
     pool: inout ClusterPool,
@@ -164,21 +169,23 @@ struct GatewayCompiler {
     let isDivided = servers.contains { !$0.withheld.isEmpty }
     let serversByGateway = Dictionary(grouping: servers, by: \.gateway)
     for entry in delta?.edited ?? entries(on: listener.gateways) {
-      let own = hosts(of: entry, on: entry.gateways.flatMap { serversByGateway[$0] ?? [] })
+      let routed = hosts(of: entry, on: entry.gateways.flatMap { serversByGateway[$0] ?? [] })
       // A host excluded from a team's wildcard needs a virtual host even without routes, or the wildcard would serve it.
-      for host in isDivided ? Array(Set(own + withheld(from: entry, within: own, on: servers))) : own {
+      for host in isDivided ? Array(Set(routed + withheld(from: entry, within: routed, on: servers))) : routed {
         rules[host, default: []].append(entry)
       }
     }
     // Match VirtualServices against the port number in the Gateway, not the port that is actually opened.
     let written = listener.servers.first?.server.port ?? port
     let place = RouteCompiler.Place(client: client, gateways: Set(listener.gateways), port: written)
+    // The scope is the table's cache key, so it spells out everything about the servers on which the routes depend.
     let names = listener.kind == .http ? "" : listener.servers.map(\.server.portName).joined(separator: ",")
     let division = isDivided ? all.map { " \($0.gateway) \($0.server.hosts)" }.joined() : ""
     let scope = "\(opened.name) \(written) \(listener.gateways.joined(separator: ",")) \(names)\(division)"
     let site = TableSite(port: port, scope: scope, place: place, divided: isDivided ? servers : nil)
     let callers = "the gateway \(workload.name)"
     if let delta {
+      // A host that only routes to an invalidated destination is revised too, with no edited rules.
       for host in cache.hosts(dependingOn: delta.invalidated) where rules[host] == nil { rules[host] = [] }
       let revised = revise(site, edited: rules, &cache, &pool)
       findings += revised.findings.map { $0.missing(for: callers) }
@@ -219,12 +226,12 @@ struct GatewayCompiler {
     var added: [CachedVirtualHost] = []
     var removed: Set<String> = []
     for (host, entries) in edited.sorted(by: { $0.key < $1.key }) {
-      let before = cache.rules(of: host, port: site.port, scope: site.scope)
-      let now = (before + entries).filter(virtualServices.isCurrent).sorted(by: VirtualServiceIndex.Entry.isOlder)
-      if !now.isEmpty {
-        let made = virtualHost(host, now, site, &cache, &pool)
-        if before.isEmpty { added.append(made) } else { cache.replace(made, port: site.port, scope: site.scope) }
-      } else if !before.isEmpty {
+      let formerRules = cache.rules(of: host, port: site.port, scope: site.scope)
+      let currentRules = (formerRules + entries).filter(virtualServices.isCurrent).sorted(by: VirtualServiceIndex.Entry.isOlder)
+      if !currentRules.isEmpty {
+        let made = virtualHost(host, currentRules, site, &cache, &pool)
+        if formerRules.isEmpty { added.append(made) } else { cache.replace(made, port: site.port, scope: site.scope) }
+      } else if !formerRules.isEmpty {
         removed.insert(host)
       }
     }
@@ -286,6 +293,7 @@ struct GatewayCompiler {
     }
   }
 
+  /// The hosts under a team's wildcards that the servers assign to other namespaces, as far as the entry's hosts cover them.
   private func withheld(from entry: VirtualServiceIndex.Entry, within own: [String], on servers: [ServerHosts]) -> [String] {
     let guested = servers.filter { isGuest(entry, at: $0) && isBound(entry, to: $0) }
     let parts = guested.flatMap(\.withheld).filter { $0.key.namespace == entry.key.namespace }.flatMap(\.value)
@@ -307,6 +315,7 @@ struct GatewayCompiler {
     for routes in objects {
       let index = routes.firstIndex { $0.matches.isEmpty || $0.matches.contains(where: \.isCatchAll) } ?? routes.count
       first += routes[..<index]
+      // Split the catch-all route: its matches before the first catch-all one stay in front.
       guard var wide = routes[index...].first else { continue }
       var narrow = wide
       narrow.matches = Array(wide.matches.prefix { !$0.isCatchAll })

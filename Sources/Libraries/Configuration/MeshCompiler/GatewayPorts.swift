@@ -44,11 +44,16 @@ struct GatewayPorts {
   /// - Parameter created: returns when a Gateway was created.
   mutating func add(_ found: [GatewayListener], of workload: WorkloadRecord, created: (ObjectKey) -> UInt64?) {
     // An external Envoy gateway listens on its own address, so it does not compete for the node's ports.
-    guard workload.isNodeGateway else { return listeners += found }
-    let own = GatewayLabels.addresses(workload.labels)
+    guard workload.isNodeGateway else {
+      listeners += found
+      return
+    }
+    let ownAddresses = GatewayLabels.addresses(workload.labels)
     var byPlace: [GatewayBinding: Claim] = [:]
     for var listener in found {
-      if let key = listener.keys.first(where: { teams.contains($0.namespace) }), !listener.isGiven(to: workload, at: own) {
+      if let key = listener.keys.first(where: { teams.contains($0.namespace) }),
+        !listener.isGiven(to: workload, at: ownAddresses)
+      {
         findings.append(
           Finding(
             severity: .error, code: Finding.Code.beyondTeam, object: key.description, path: .spec,
@@ -57,7 +62,7 @@ struct GatewayPorts {
         continue
       }
       let age = listener.keys.compactMap(created).min() ?? .max
-      let binds: [String?] = listener.bind == nil && !own.isEmpty ? own : [listener.bind]
+      let binds: [String?] = listener.bind == nil && !ownAddresses.isEmpty ? ownAddresses : [listener.bind]
       for bind in binds {
         listener.bind = bind
         var claim =
@@ -70,6 +75,7 @@ struct GatewayPorts {
     claims += byPlace.sorted { $0.key.name < $1.key.name }.map { (place: $0.key, claim: $0.value) }
   }
 
+  /// Grants the claims in the order of their rank. A claim is refused whole if another gateway already has one of its sockets.
   mutating func settle() {
     var holders: [GatewayBinding: Claim] = [:]
     for (place, claim) in claims.sorted(by: { $0.claim.rank < $1.claim.rank }) {
@@ -106,6 +112,8 @@ struct GatewayPorts {
 }
 
 extension GatewayListener {
+  /// Whether a team's gateway may open this listener: at a VIP, at the gateway's own addresses, or, if it has none, on a port
+  /// that it was registered with.
   fileprivate func isGiven(to gateway: WorkloadRecord, at addresses: [String]) -> Bool {
     if isAtVIP { return true }
     if !addresses.isEmpty { return bind.map(addresses.contains) ?? true }

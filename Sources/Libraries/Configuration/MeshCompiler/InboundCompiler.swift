@@ -16,8 +16,9 @@ struct InboundCompiler {
     let sidecar = sidecars.scope(of: client)?.sidecar
     let ingress = sidecar?.ingress.first { $0.port.number == port.port }
     let limits = ingress?.connectionPool ?? sidecar?.inboundConnectionPool ?? rule(workload, port: index, client)
-    let own = settings.applicationAddress(of: record)
-    let address = ingress?.address(of: record) ?? (own == record.address ? nil : (own, port.port))
+    let calledAt = settings.applicationAddress(of: record)
+    // Nil if the application is called at the address and port with which it registered.
+    let address = ingress?.address(of: record) ?? (calledAt == record.address ? nil : (calledAt, port.port))
     let patches = client.clusterSettings(for: "inbound|\(port.port)||", isInbound: true)
     if limits == nil && address == nil && (patches.isEmpty || record.isGateway) { return nil }
     var cluster = inboundCluster(workload, record, port.port, port.protocol, position: index, address, limits)

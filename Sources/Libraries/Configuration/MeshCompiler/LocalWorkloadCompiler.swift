@@ -12,6 +12,7 @@ struct LocalWorkloadCompiler {
   let exported: Set<WorkloadStore.ServiceName>
   @Shared var settings: MeshSettings
 
+  /// Returns the workloads, the inbound clusters they refer to by index, and findings about listeners that cannot open.
   func compile(_ local: [LocalClient]) -> ([LocalWorkload], inbound: [Cluster], findings: [Finding]) {
     var clusters: [Cluster] = []
     var listeners = WorkloadListeners(settings: settings)
@@ -24,14 +25,15 @@ struct LocalWorkloadCompiler {
       var candidates = catalog.services(of: record)
       candidates += promoted.filter { !candidates.contains($0) && isFormerVersion(record, of: catalog.entries[$0]) }
       // The first service is the port's primary one, so put cross-site services and the workload's extra service names last.
-      let further = Set(record.serviceNames.dropFirst())
+      let extraNames = Set(record.serviceNames.dropFirst())
       func isSecondary(_ index: Int) -> Bool {
-        catalog.entries[index].span != nil || further.contains(catalog.entries[index].service.name)
+        catalog.entries[index].span != nil || extraNames.contains(catalog.entries[index].service.name)
       }
       candidates = candidates.filter { !isSecondary($0) } + candidates.filter(isSecondary)
-      let fronts = servicesBeforePorts(record, among: candidates)
-      let behind = fronts.map(\.first)
-      for (port, service) in behind.enumerated() {
+      // Both arrays are indexed like `record.ports`.
+      let servicesByPort = servicesBeforePorts(record, among: candidates)
+      let primaryByPort = servicesByPort.map(\.first)
+      for (port, service) in primaryByPort.enumerated() {
         guard let service, record.ports[port].protocol == .http || record.ports[port].protocol == .auto else { continue }
         // `run` defaults to HTTP when no protocol is given, so a service's declared `http2` takes precedence.
         let spoken = catalog.entries[service.service].service.ports.first { $0.number == service.port }?.protocol
@@ -39,16 +41,18 @@ struct LocalWorkloadCompiler {
       }
       var workload = LocalWorkload(
         workload: index, identity: entry.identity, address: record.address, ports: record.ports,
-        services: behind.map { $0?.service }, outbound: item.table, outboundPort: record.outboundPort,
+        services: primaryByPort.map { $0?.service }, outbound: item.table, outboundPort: record.outboundPort,
         isGateway: record.isGateway, health: record.health)
       let written = catalog.writtenFronts(of: record, selectedBy: candidates)
-      for (port, selecting) in zip(record.ports, fronts) where selecting.count + written.count > 1 {
+      // Note the ports that several services lead to, whether by selector or by a configured endpoint.
+      for (port, selecting) in zip(record.ports, servicesByPort) where selecting.count + written.count > 1 {
         var services = selecting.map(\.service)
         for front in written where !front.isUDP && front.port == port.port && !services.contains(front.service) {
           services.append(front.service)
         }
         if services.count > 1 { workload.sharedPorts[port.port] = services }
       }
+      // Note the ports whose services disagree about the HTTP version, unless the workload itself registered HTTP/2.
       for position in record.ports.indices where !entry.record.ports[position].protocol.isHTTP2 {
         let declared = versions(atPort: position, of: record, among: candidates, written)
         let disagrees = declared.contains { $0.isHTTP2 != record.ports[position].protocol.isHTTP2 }
@@ -59,9 +63,9 @@ struct LocalWorkloadCompiler {
       for front in written where front.isUDP && workload.udpServices[front.port]?.contains(front.service) == false {
         workload.udpServices[front.port]?.append(front.service)
       }
-      workload.exportedPorts = zip(record.ports, fronts).filter { $1.contains { isExported($0.service) } }.map(\.0.port)
+      workload.exportedPorts = zip(record.ports, servicesByPort).filter { $1.contains { isExported($0.service) } }.map(\.0.port)
       workload.ownService = candidates.first { catalog.entries[$0].service.name == record.service && !isSecondary($0) }
-      workload.servicePorts = behind.map { $0?.port }
+      workload.servicePorts = primaryByPort.map { $0?.port }
       workload.inbound = record.ports.indices.map { port in
         guard let cluster = inbound.cluster(workload, record, port: port, client: item.scope) else { return nil }
         clusters.append(cluster)

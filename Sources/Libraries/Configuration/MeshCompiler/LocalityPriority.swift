@@ -20,8 +20,9 @@ struct LocalityPriority {
       let rule = rules.first { Self.matches($0.from, client) }
       return rule.map { distribute(endpoints, $0) } ?? endpoints.map(\.endpoint)
     }
-    let isPlaced = !client.region.isEmpty || prefersSameNode || !(setting?.failoverPriority.isEmpty ?? true)
-    guard failsOver, isPlaced else { return endpoints.map(\.endpoint) }
+    let hasFailoverPriority: Bool = setting?.failoverPriority.isEmpty == false
+    let canRank = !client.region.isEmpty || prefersSameNode || hasFailoverPriority
+    guard failsOver, canRank else { return endpoints.map(\.endpoint) }
     let priorities = endpoints.map(priority)
     let ranks = Array(Set(priorities)).sorted()
     return zip(endpoints, priorities).map { labelled, priority in
@@ -31,12 +32,15 @@ struct LocalityPriority {
     }
   }
 
+  /// An endpoint's rank, lowest first. `apply` closes the gaps between the numbers.
   private func priority(_ labelled: EndpointCompiler.Labelled) -> Int {
     if let order = setting?.failoverPriority, !order.isEmpty {
       let matching = order.prefix { Self.labelMatches($0, clientLabels, labelled.labels) }.count
       let rank = order.count - matching
       // If both `failoverPriority` and `failover` are set, locality breaks ties within a rank.
-      return setting?.failover.isEmpty ?? true ? rank : rank * 5 + distance(labelled.endpoint.locality)
+      let hasFailover: Bool = setting?.failover.isEmpty == false
+      let numberOfDistances: Int = 5
+      return hasFailover ? rank * numberOfDistances + distance(labelled.endpoint.locality) : rank
     }
     if prefersSameNode, labelled.endpoint.isLocal { return -1 }
     return distance(labelled.endpoint.locality)

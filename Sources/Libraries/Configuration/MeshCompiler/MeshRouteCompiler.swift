@@ -102,18 +102,21 @@ final class MeshRouteCompiler {
     -> Bool
   {
     for revised in hosts {
-      var now = Dictionary(revised.service.map { compiled($0, &cache, &pool) } ?? []) { first, _ in first }
+      var byPort = Dictionary(revised.service.map { compiled($0, &cache, &pool) } ?? []) { first, _ in first }
       // Always check port 80, because VirtualServices can add it to a service or remove it.
-      let ports = Set(now.keys).union(revised.ports ?? []).union([Self.unregisteredPort])
-      for port in ports where now[port] == nil { cache.forget(revised.host, port: port) }
+      let ports = Set(byPort.keys).union(revised.ports ?? []).union([Self.unregisteredPort])
+      for port in ports where byPort[port] == nil { cache.forget(revised.host, port: port) }
+      // A host without a service has a virtual host only for its VirtualService, and loses that one when a service appears.
       if revised.service == nil || revised.isRenamed {
         if revised.service == nil, let entry = unregisteredRules(revised.host), !coversService(revised.host) {
-          now[Self.unregisteredPort] = unregistered(revised.host, entry, &cache, &pool)
+          byPort[Self.unregisteredPort] = unregistered(revised.host, entry, &cache, &pool)
         } else {
           cache.forget(revised.host, port: Self.unregisteredPort, scope: Self.unregisteredScope)
         }
       }
-      for port in ports where !cache.put(now[port], as: revised, port: port, in: &table) { return false }
+      for port in ports {
+        guard cache.put(byPort[port], as: revised, port: port, in: &table) else { return false }
+      }
     }
     return true
   }
@@ -227,6 +230,7 @@ final class MeshRouteCompiler {
   /// Distinguishes unregistered hosts from services, whose virtual hosts fall back to the service if no rule applies.
   private static let unregisteredScope = "unregistered"
 
+  /// Adds virtual hosts for the VirtualService hosts that neither name a visible service nor cover one with a wildcard.
   private func addUnregistered(
     _ visible: [VisibleService], _ hosts: inout [UInt16: [CachedVirtualHost]], _ cache: inout VirtualHostCache,
     _ pool: inout ClusterPool

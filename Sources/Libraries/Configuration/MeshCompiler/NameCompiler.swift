@@ -11,9 +11,13 @@ struct NameCompiler {
   var changedHosts: Set<String> = []
 
   mutating func mark(_ host: String, asOfGateway isOfGateway: Bool) {
-    if isOfGateway != names.gatewayHosts.contains(host) { names.gatewayHosts.formSymmetricDifference([host]) }
+    // Write only on a change, because snapshots share the set and a write would copy it.
+    guard isOfGateway != names.gatewayHosts.contains(host) else { return }
+    if isOfGateway { names.gatewayHosts.insert(host) } else { names.gatewayHosts.remove(host) }
   }
 
+  /// Updates the DNS data and port records of the changed services, and notes the changed hosts that have an address but no
+  /// definition.
   mutating func update(
     _ catalog: ServiceCatalog, _ workloads: WorkloadStore, _ objects: ConfigStore, allocated: [String: String], domain: String
   ) {
@@ -53,6 +57,7 @@ struct NameCompiler {
     return names
   }
 
+  /// The DNS data of a Service that is headless, is an ExternalName, or has ports other than TCP. Nil for any other service.
   private static func named(_ entry: ServiceCatalog.Entry, _ workloads: WorkloadStore, _ objects: ConfigStore) -> NamedService?
   {
     guard entry.service.origin == .kubernetesService, let key = entry.definition,
@@ -89,21 +94,22 @@ private struct InstanceCompiler: Sendable {
   private var registered: [ServiceInstance] {
     let hasTCPPorts = !entry.service.ports.isEmpty
     let records = members.map(\.record).filter { !hasTCPPorts || !servedPorts(of: $0).isEmpty }
-    let namesakes = Dictionary(records.map { ($0.name, 1) }, uniquingKeysWith: +)
-    let neighbours = Dictionary(records.map { ($0.address, 1) }, uniquingKeysWith: +)
+    let countsByName = Dictionary(records.map { ($0.name, 1) }, uniquingKeysWith: +)
+    let countsByAddress = Dictionary(records.map { ($0.address, 1) }, uniquingKeysWith: +)
     return records.map { record in
       let ports = servedPorts(of: record).map { ($0.name, $0.number) } + datagramPorts
       var instance = ServiceInstance(
-        hostname: namesakes[record.name] == 1 ? record.name : Self.label(record.name, on: record.node),
+        hostname: countsByName[record.name] == 1 ? record.name : Self.label(record.name, on: record.node),
         address: ServiceInstance.capturedAddress(among: [record.address, record.meshAddress]) ?? [],
         isReady: record.health(inService: entry.service.name) == .healthy || written.publishesNotReadyAddresses,
         ports: Dictionary(ports) { first, _ in first }
       )
       instance.workload = (record.name, record.key)
-      let isAlone = neighbours[record.address] == 1 && ServiceInstance.capturedAddress(among: [record.address]) != nil
+      let hasOwnAddress =
+        countsByAddress[record.address] == 1 && ServiceInstance.capturedAddress(among: [record.address]) != nil
       let host = "\(record.name).\(record.node).\(entry.service.host)"
-      // A virtual address carries only the TCP ports of its service.
-      if !isAlone, hasTCPPorts, host.utf8.count <= Self.hostBytesMax { instance.addressHost = host }
+      // An instance that its address does not identify gets a virtual one, which carries only the TCP ports of its service.
+      if !hasOwnAddress, hasTCPPorts, host.utf8.count <= Self.hostBytesMax { instance.addressHost = host }
       return instance
     }
   }
@@ -134,6 +140,7 @@ private struct InstanceCompiler: Sendable {
     }
   }
 
+  /// `workload-node`. If that is too long for a DNS label, its end is replaced by a dash and a hash of up to 16 digits.
   private static func label(_ workload: String, on node: NodeName) -> String {
     let joined = "\(workload)-\(node)"
     if joined.utf8.count <= DNSLabel.bytesMax { return joined }

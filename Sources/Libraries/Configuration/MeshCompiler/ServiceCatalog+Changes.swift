@@ -23,7 +23,7 @@ extension ServiceCatalog {
     _ = update(all.map { ($0.id, $0) })
   }
 
-  /// New services are added in the order of their hosts.
+  /// Adds, replaces and removes services, and returns what has changed. New services are added in the order of their hosts.
   mutating func update(_ updates: [Update]) -> Changes {
     var changes = Changes()
     for (id, entry) in updates.sorted(by: { $0.id < $1.id }) {
@@ -34,6 +34,7 @@ extension ServiceCatalog {
         changes.indices.insert(put(entry))
       } else if let index {
         remove(at: index)
+        // The last entry has moved into the gap, so its former index has changed too.
         changes.indices.formUnion([index, entries.count])
       }
       let both = [old, entry].compactMap { $0 }
@@ -44,6 +45,7 @@ extension ServiceCatalog {
       // An alias is one of its target's names, so the target counts as renamed too.
       for target in both.compactMap(\.aliasTarget) where changes.renamed[target] == nil { changes.renamed[target] = [] }
     }
+    // Renaming spreads along aliases in both directions. Add the present ports of all those hosts to the former ones above.
     for host in withAliases(withTargets(Set(changes.renamed.keys))) {
       let ports = (byHost[host] ?? []).flatMap { entries[$0].service.routedPorts.map(\.number) }
       changes.renamed[host, default: []].formUnion(ports)
@@ -62,6 +64,7 @@ extension ServiceCatalog {
     following(hosts) { host in (aliases[host] ?? []).map { entries[$0].service.host } }
   }
 
+  /// These hosts, and all that can be reached from them by repeating `next`.
   private func following(_ hosts: Set<String>, _ next: (String) -> [String]) -> Set<String> {
     if aliases.isEmpty { return hosts }
     var found = hosts

@@ -110,6 +110,7 @@ struct ServiceDefinitions {
     }
   }
 
+  /// Adds the endpoints from other objects. If nothing has changed, the previous result is reused to keep its identity.
   private mutating func extend(_ bare: Entry, after known: (bare: Entry, entry: Entry)?) -> Entry {
     var entry = written.adding(to: bare)
     if let known, known.bare === bare, known.entry.written == entry.written { entry = known.entry }
@@ -119,6 +120,7 @@ struct ServiceDefinitions {
 
   // MARK: Several definitions of one host
 
+  /// Merges a service's definitions into one entry, and records those that are ignored. `parts` are the definitions in force.
   private mutating func join(_ all: [Entry], as id: ServiceID) -> Entry? {
     let known = joined.removeValue(forKey: id)
     ignored[id] = nil

@@ -16,12 +16,13 @@ struct SidecarIndex: Sendable {
     fileprivate init(_ sidecar: Sidecar, clientNamespace: String, egress: Int?) {
       self.sidecar = sidecar
       self.clientNamespace = clientNamespace
-      let own = egress.flatMap { sidecar.egress.indices.contains($0) ? [sidecar.egress[$0]] : nil }
-      hosts = (own ?? sidecar.egress).map(\.hosts)
-      for item in own ?? sidecar.egress where !item.isUDP {
+      let soleEntry = egress.flatMap { sidecar.egress.indices.contains($0) ? [sidecar.egress[$0]] : nil }
+      hosts = (soleEntry ?? sidecar.egress).map(\.hosts)
+      for item in soleEntry ?? sidecar.egress where !item.isUDP {
         if !item.isForEveryPort, let port = item.port {
           byPort[port.number, default: []].append(item.hosts)
-        } else if own != nil || item.port == nil {
+        } else if soleEntry != nil || item.port == nil {
+          // The hosts of a proxy port or a Unix socket count only for that entry's own listener.
           others.append(item.hosts)
         }
       }
@@ -86,10 +87,11 @@ struct SidecarIndex: Sendable {
 
   private func chosen(for client: ClientScope) -> Item? {
     if items.isEmpty || client.isGateway { return nil }
-    let own = items.filter { $0.namespace == client.namespace }
-    return own.first { $0.sidecar.selects(client.labels) ?? false }
-      ?? own.first { $0.sidecar.selects(client.labels) == nil }
-      ?? items.first { $0.namespace == rootNamespace && $0.sidecar.selects(client.labels) == nil }
+    func hasNoSelector(_ item: Item) -> Bool { item.sidecar.selects(client.labels) == nil }
+    let ofNamespace = items.filter { $0.namespace == client.namespace }
+    return ofNamespace.first { $0.sidecar.selects(client.labels) == true }
+      ?? ofNamespace.first(where: hasNoSelector)
+      ?? items.first { $0.namespace == rootNamespace && hasNoSelector($0) }
   }
 }
 

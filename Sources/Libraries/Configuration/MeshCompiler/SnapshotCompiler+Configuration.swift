@@ -20,7 +20,8 @@ extension SnapshotCompiler {
 
   public mutating func remove(_ key: ObjectKey) {
     if key.kind == .namespace, discovery.namespaces.use(nil, of: key.name) { applyDiscovery(to: key.name) }
-    if discovery.forget(key) == nil { drop(key) }
+    let wasExcluded: Bool = discovery.forget(key) != nil
+    if !wasExcluded { drop(key) }
   }
 
   /// Updates tenant isolation, the only cluster file setting that can change while the node runs.
@@ -70,7 +71,8 @@ extension SnapshotCompiler {
   private mutating func applyDiscovery(to namespace: String? = nil) {
     definitions.use(discovered: discovery.namespaces)
     let excluded = objects.keys.filter { key in
-      (namespace ?? key.namespace) == key.namespace && !discovery.namespaces.contains(key) && !madeOfIngresses.contains(key)
+      let isInScope: Bool = namespace == nil || namespace == key.namespace
+      return isInScope && !discovery.namespaces.contains(key) && !madeOfIngresses.contains(key)
     }
     for key in excluded.sorted() {
       if let object = objects.written(key) { discovery.exclude(object) }

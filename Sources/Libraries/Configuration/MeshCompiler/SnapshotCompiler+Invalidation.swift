@@ -9,10 +9,11 @@ extension SnapshotCompiler {
     if changed.contains(.gatewayAPI) { changedServiceNames.formUnion(gatewayServiceNames) }
     for name in changedServiceNames {
       let workloads = pool.workloads.indices(named: name).map { pool.workloads.entries[$0] }
-      let served = workloads.map(\.record).filter { $0.isGateway && GatewayLabels.isNamed($0.labels) }
+      // The service of dedicated gateway workloads takes its settings from the `infrastructure` of the Gateway that they serve.
+      let servedGateway = workloads.map(\.record).filter { $0.isGateway && GatewayLabels.isNamed($0.labels) }
         .compactMap { $0.labels[GatewayLabels.gatewayName] }.min()
-      if served == nil { gatewayServiceNames.remove(name) } else { gatewayServiceNames.insert(name) }
-      let written = served.flatMap {
+      if servedGateway == nil { gatewayServiceNames.remove(name) } else { gatewayServiceNames.insert(name) }
+      let written = servedGateway.flatMap {
         infrastructure(of: ObjectKey(kind: .kubernetesGateway, namespace: name.namespace, name: $0))
       }
       var entry = ServiceCatalog.implied(name, by: workloads, written, settings)
@@ -20,7 +21,7 @@ extension SnapshotCompiler {
         entry = DefaultGatewayService.entry(&objects, pool.workloads, settings)
       }
       definitions.imply(name, as: entry)
-      dns.mark("\(name.name).\(name.namespace).svc.\(settings.domain)", asOfGateway: served != nil)
+      dns.mark("\(name.name).\(name.namespace).svc.\(settings.domain)", asOfGateway: servedGateway != nil)
     }
     changedServiceNames = []
   }
@@ -40,8 +41,8 @@ extension SnapshotCompiler {
     var invalidation = Invalidation.nothing
     let haveDefinitionsChanged = !changedDefinitions.isEmpty
     let patterns = changedDestinationRules.isEmpty ? [] : pool.update(destinationRules: changedDestinationRules, objects)
-    let services =
-      definitions.hasChanges || sharedServices.hasChanges || !changedDefinitions.isEmpty ? updateCatalog(&invalidation) : []
+    let isCatalogStale: Bool = definitions.hasChanges || sharedServices.hasChanges || haveDefinitionsChanged
+    let services: Set<Int> = isCatalogStale ? updateCatalog(&invalidation) : []
     // Match against the updated catalog, because a rule may arrive together with its service.
     if !patterns.isEmpty { invalidation.add(hosts: pool.catalog.hosts(coveredBy: patterns)) }
     if changed.contains(.sidecars) { updateSidecars(&invalidation) }
@@ -52,6 +53,7 @@ extension SnapshotCompiler {
     if !changed.isDisjoint(with: [.policies, .secrets]) {
       let old = filters
       filters = FilterCompiler(&objects, patches)
+      // A filter that may call services has a cluster for each of them, and only a full reconciliation removes those.
       if filters.dropsCallers(of: old) { invalidation = .all }
     }
     if changed.contains(.telemetry) { telemetry.use(objects.oldestFirst(.telemetry)) }
@@ -96,23 +98,23 @@ extension SnapshotCompiler {
 
   /// A changed Sidecar invalidates, for the workloads that it selects, the hosts that become visible or hidden.
   private mutating func updateSidecars(_ invalidation: inout Invalidation) {
-    let other = SidecarIndex(objects.oldestFirst(.sidecar), rootNamespace: settings.rootNamespace, teams: settings.teams)
-    for client in routes.clients where !other.agrees(with: sidecars, on: client) {
-      let before = sidecars.scope(of: client)
-      let now = other.scope(of: client)
-      let shown = pool.catalog.entries.lazy.map(\.service).filter { service in
-        let wasVisible = before?.admits(service.host, namespace: service.namespace) ?? true
-        let isVisible = now?.admits(service.host, namespace: service.namespace) ?? true
+    let updated = SidecarIndex(objects.oldestFirst(.sidecar), rootNamespace: settings.rootNamespace, teams: settings.teams)
+    for client in routes.clients where !updated.agrees(with: sidecars, on: client) {
+      let oldScope = sidecars.scope(of: client)
+      let newScope = updated.scope(of: client)
+      let shownOrHidden = pool.catalog.entries.lazy.map(\.service).filter { service in
+        let wasVisible = oldScope?.admits(service.host, namespace: service.namespace) ?? true
+        let isVisible = newScope?.admits(service.host, namespace: service.namespace) ?? true
         return wasVisible != isVisible
       }
-      let routed = [before, now].map { scope in
+      let routed = [oldScope, newScope].map { scope in
         Set(VisibleVirtualServices(index: virtualServices, client: client, scope: scope).destinations(among: nil))
       }
-      let hosts = routed[0].symmetricDifference(routed[1]).union(shown.map(\.host))
+      let hosts = routed[0].symmetricDifference(routed[1]).union(shownOrHidden.map(\.host))
       invalidation.hostsByClient[client] = pool.catalog.withAliases(hosts)
     }
-    sidecars = other
-    pool.use(sidecars: other)
+    sidecars = updated
+    pool.use(sidecars: updated)
   }
 
   /// Rebuilds the Gateway API topology, and invalidates the gateways and whatever else it decides.

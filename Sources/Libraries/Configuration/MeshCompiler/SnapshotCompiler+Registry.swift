@@ -29,7 +29,8 @@ extension SnapshotCompiler {
 
   /// Forgets the workload called `<namespace>/<name>@<node>`.
   public mutating func removeWorkload(_ key: String) {
-    if discovery.forgetWorkload(key) == nil { dropWorkload(key) }
+    let wasExcluded: Bool = discovery.forgetWorkload(key) != nil
+    if !wasExcluded { dropWorkload(key) }
   }
 
   mutating func dropWorkload(_ key: String) {
@@ -84,10 +85,12 @@ extension SnapshotCompiler {
     }
   }
 
+  /// Marks as changed the services that this workload implies or is an endpoint of.
   mutating func markServices(of record: WorkloadRecord) {
     if let name = record.importedName {
       if let site = record.site { changedServices.insert(name.id(at: site.name)) }
-      return changedServices.formUnion([name.id(in: ExportedService.domain), name.id(in: settings.domain)])
+      changedServices.formUnion([name.id(in: ExportedService.domain), name.id(in: settings.domain)])
+      return
     }
     for name in record.serviceNames {
       changedServiceNames.insert(WorkloadStore.ServiceName(namespace: record.namespace, name: name))

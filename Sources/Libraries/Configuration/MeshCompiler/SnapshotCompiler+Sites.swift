@@ -5,7 +5,8 @@ import SnapshotModel
 /// Services that cross sites.
 extension SnapshotCompiler {
   public mutating func use(site: DNSLabel) {
-    if exchange(&sharedServices.ownSite, with: site) != site { sharedServices.invalidateAll() }
+    let formerSite: DNSLabel? = exchange(&sharedServices.ownSite, with: site)
+    if formerSite != site { sharedServices.invalidateAll() }
   }
 
   /// Replaces all imported services.
@@ -58,13 +59,14 @@ extension ExportedService {
       bytes +=
         8 + 2 * ports.count + (texts + workload.labels.flatMap { [$0.key, $0.value] }).reduce(0) { $0 + 2 + $1.utf8.count }
     }
-    return 1 + bytes >> 10
+    return 1 + bytes / 1024
   }
 }
 
 extension WorkloadRecord {
   /// Returns nil unless a port is reachable through the node's mesh port, the only one that admits other sites.
   fileprivate func exported(behind entry: ServiceCatalog.Entry) -> ExportedService.Workload? {
+    // The workload's port behind each service port, or 0 if other sites cannot reach one.
     let numbers: [UInt16] = entry.service.ports.indices.map { index in
       let port: Port? = EndpointCompiler.target(of: entry, port: index, in: self).map { ports[$0] }
       return port.flatMap { ownMeshListener(for: $0) == nil ? $0.port : nil } ?? 0

@@ -113,6 +113,7 @@ public struct SnapshotCompiler: Sendable {
   /// Compiles a snapshot, and returns it with findings about configuration that has no effect.
   public mutating func compile(revision: UInt64, registryVersion: UInt64) -> (snapshot: MeshSnapshot, findings: [Finding]) {
     let before = CompileWork(pool, routes)
+    // First bring the services, clusters and routes up to date. They are kept from one compilation to the next.
     applyBudget()
     if ingressesAreStale { updateIngresses() }
     updateImplied()
@@ -136,6 +137,7 @@ public struct SnapshotCompiler: Sendable {
     number += 1
     work = CompileWork(pool, routes).since(before)
     let workloads = pool.workloads
+    // Then build this node's workloads anew, and apply each kind of policy to them and to a copy of the gateway listeners.
     var (own, inbound, conflicts) = localWorkloads()
     var gateways = routes.gateways.listeners
     var leaving = access.apply(to: &own, &gateways, workloads, pool.catalog)

@@ -69,15 +69,18 @@ final class TCPRouteCompiler {
     let visibleRules = VisibleVirtualServices(index: virtualServices, client: client, scope: scope)
     for revised in hosts {
       // Always check port 80, because VirtualServices can add it to a service or remove it.
-      let ruled = VirtualServiceIndex.Entry.ruledPort
-      let hadRuled = cache.has(revised.host, port: ruled)
-      var now: [UInt16: Port] = [:]
-      if let service = revised.service { add(service, visibleRules, to: &now, &cache, &pool) }
-      if client.egress != nil, hadRuled != (now[ruled] != nil) { return false }
-      for port in Set(now.keys).union(revised.ports ?? []).union(hadRuled ? [ruled] : []) {
-        let service = now[port]?.services.first
-        // A Sidecar `egress` listener forwards to the first service on its port, so the order of services matters there.
-        if client.egress != nil, revised.isRenamed, service != nil || cache.has(revised.host, port: port) { return false }
+      let ruledPort = VirtualServiceIndex.Entry.ruledPort
+      let hadRuledPort = cache.has(revised.host, port: ruledPort)
+      var byPort: [UInt16: Port] = [:]
+      if let service = revised.service { add(service, visibleRules, to: &byPort, &cache, &pool) }
+      // A Sidecar `egress` listener forwards to the first service on its port. Only a full rebuild keeps that order, so one is
+      // needed whenever a host may join or leave a port.
+      let dependsOnOrder: Bool = client.egress != nil
+      let hasRuledPort: Bool = byPort[ruledPort] != nil
+      if dependsOnOrder, hadRuledPort != hasRuledPort { return false }
+      for port in Set(byPort.keys).union(revised.ports ?? []).union(hadRuledPort ? [ruledPort] : []) {
+        let service = byPort[port]?.services.first
+        if dependsOnOrder, revised.isRenamed, service != nil || cache.has(revised.host, port: port) { return false }
         guard cache.put(service, as: revised, port: port, in: &table) else { return false }
       }
     }

@@ -121,6 +121,7 @@ extension TCPService {
 }
 
 extension Service {
+  /// What identifies a connection as one to this ServiceEntry, on a port with this protocol. Nil for other services.
   fileprivate func recognition(on protocol: PortProtocol) -> TCPService.Recognition? {
     guard origin == .serviceEntry else { return nil }
     guard blocks.isEmpty, addresses.isEmpty || allocatesAddress else { return .address }

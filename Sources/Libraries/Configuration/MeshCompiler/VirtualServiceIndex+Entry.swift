@@ -119,6 +119,8 @@ extension VirtualServiceIndex {
     var entries: [Entry]
   }
 
+  /// Builds a VirtualService's entry, replacing each `delegate` rule by the delegate's routes that lie within the rule's
+  /// matches.
   func entry(_ stored: StoredObject, _ service: VirtualService, _ objects: ConfigStore) -> Entry {
     let key = stored.key
     var rules: [Rule] = []

@@ -74,13 +74,15 @@ struct WorkloadFronts {
   private static func workloads(concernedBy versions: [ServiceCatalog.Entry], _ catalog: ServiceCatalog, _ store: WorkloadStore)
     -> [WorkloadStore.Entry]
   {
-    let isAlike = versions.count == 2 && versions[0].selectsAlike(versions[1])
-    let selecting = isAlike ? [] : versions
+    let selectsAlike = versions.count == 2 && versions[0].selectsAlike(versions[1])
+    let selecting = selectsAlike ? [] : versions
+    // If the selection is unchanged, only the configured endpoints that were added or removed matter.
     var routes: Set<WrittenRoute> = []
     for version in versions {
-      if isAlike { routes.formSymmetricDifference(version.writtenRoutes) } else { routes.formUnion(version.writtenRoutes) }
+      if selectsAlike { routes.formSymmetricDifference(version.writtenRoutes) } else { routes.formUnion(version.writtenRoutes) }
     }
     var addresses = Set(routes.map(\.target.address))
+    // An endpoint's address may be the host of another service, whose workloads are then concerned too.
     let named = addresses.flatMap { catalog.byHost[$0] ?? [] }.map { catalog.entries[$0] }.filter(\.selectsWorkloads)
     addresses.formUnion(named.flatMap(\.memberAddresses))
     return (selecting + named).flatMap { store.membersWithCanary(of: $0) } + addresses.flatMap { store.entries(at: $0) }

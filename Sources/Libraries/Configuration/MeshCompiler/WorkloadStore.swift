@@ -19,17 +19,18 @@ struct WorkloadStore {
       self.identity = identity
       gateway = record.isGateway ? record.gatewayAddress(isLocal: isLocal).map { ($0, index) } : nil
       func place(_ port: WorkloadRecord.Port) -> Endpoint.Place {
-        let own = record.site == nil ? record.ownMeshListener(for: port) : nil
+        // A workload that terminates mutual TLS itself is called at its own listener instead of its node's mesh port.
+        let ownListener = record.site == nil ? record.ownMeshListener(for: port) : nil
         var mesh = Endpoint.MeshRoute(
-          address: own?.address ?? record.meshAddress, port: own?.port ?? record.meshPort,
+          address: ownListener?.address ?? record.meshAddress, port: ownListener?.port ?? record.meshPort,
           serverName: Endpoint.MeshRoute.serverName(port: port.port, workload: record.name, namespace: record.namespace),
           identity: identity)
         mesh.site = record.site.map { SiteRoute(site: $0.name, node: record.node, serverName: mesh.serverName) }
-        mesh.isOfNode = own == nil && record.site == nil
+        mesh.isOfNode = ownListener == nil && record.site == nil
         mesh.isLegacyHTTP = LegacyHTTP.isSet(in: record.labels)
         return Endpoint.Place(
           key: record.endpointKey(port: port.port), address: address,
-          port: port.port, workload: index, isLocal: isLocal && own == nil, mesh: mesh, locality: record.locality)
+          port: port.port, workload: index, isLocal: isLocal && ownListener == nil, mesh: mesh, locality: record.locality)
       }
       places = (record.isNodeGateway ? [] : record.ports).map(place)
       let hasOtherPorts = record.site == nil && OtherPorts.areReached(byLabels: record.labels)
@@ -138,9 +139,11 @@ struct WorkloadStore {
     let known = table.index(ofKey: Array(key.utf8))
     if let known, entries[known].record == record { return nil }
     guard let identity = identity(of: record, key) else {
-      let why = refused[key]
-      defer { refused[key] = why }
-      return remove(key) ?? []
+      // Remove the workload's earlier version, but keep the refusal that was just recorded, which `remove` clears.
+      let refusal = refused[key]
+      let removed: [WorkloadRecord] = remove(key) ?? []
+      refused[key] = refusal
+      return removed
     }
     if !refused.isEmpty { refused[key] = nil }
     var record = record

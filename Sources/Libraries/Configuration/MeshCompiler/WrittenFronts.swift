@@ -39,6 +39,7 @@ extension ServiceCatalog.Entry {
     return Set(service.udpPorts.isEmpty ? routes : routes + overUDP.routesOfPorts(service.udpPorts.indices, isUDP: true))
   }
 
+  /// The links from these ports to the endpoints that may be inside the mesh: host names, and addresses with mutual TLS.
   private func routesOfPorts(_ ports: Range<Int>, isUDP: Bool) -> [WrittenRoute] {
     let names = resolvedNames
     var routes: [WrittenRoute] = []
@@ -80,6 +81,7 @@ extension ServiceCatalog {
     func routes(to address: String, _ port: UInt16) -> [WrittenRoute] {
       writtenRoutes[WrittenRoute.Target(namespace: record.namespace, address: address, port: port)] ?? []
     }
+    // Adds the services that have the host of the service `named` as an endpoint, and so reach the workload through it.
     func addNames(of named: Int, _ servicePort: UInt16, leadingTo port: UInt16) {
       guard entries[named].selectsWorkloads else { return }
       for route in routes(to: entries[named].service.host, servicePort) {

@@ -24,6 +24,7 @@ struct AccessCompiler: Sendable {
     var services: [[ObjectKey]] = []
   }
 
+  /// The compiled policies of one enforcement point.
   private struct Known {
     let place: Place
     let access: AccessPolicies
@@ -32,6 +33,9 @@ struct AccessCompiler: Sendable {
 
   /// The versions of the AuthorizationPolicies that apply to the workload and to each service.
   private typealias Versions = [[UInt64]]
+
+  /// The `Place.services` of a call to a service that no policy targets by name. Policies for all waypoints still apply to it.
+  private static let untargetedService: [[ObjectKey]] = [[]]
 
   private let selection: PolicySelection
   private let compiler: AuthorizationCompiler
@@ -56,17 +60,14 @@ struct AccessCompiler: Sendable {
   /// Updates the compiler for changed configuration objects.
   mutating func update(_ changed: Set<ObjectKey>, _ objects: ConfigStore) {
     if changed.isEmpty { return }
+    // The old and new versions of the changed policies.
     var concerned: [SecurityPolicy] = []
     for key in changed {
       let new = objects[key].flatMap { SecurityPolicy($0, compiler, isOfTeam: selection.teams.contains(key.namespace)) }
-      concerned += [policies.put(new, at: key), new].compactMap { $0 }
+      let old = policies.put(new, at: key)
+      concerned += [old, new].compactMap { $0 }
     }
-    known = known.filter { item in
-      !concerned.contains { policy in
-        applies(policy, to: item.place) || isGuest(policy, at: item.place)
-          || item.place.services.contains { concerns(policy, $0) }
-      }
-    }
+    known = known.filter { cached in !concerned.contains { affects($0, cached.place) } }
     let used = Set(known.map(\.versions))
     shared = shared.filter { used.contains($0.key) }
     if concerned.contains(where: { !$0.tokens.isEmpty }) {
@@ -95,7 +96,7 @@ struct AccessCompiler: Sendable {
     var lookups: [Known] = []
     for index in workloads.indices {
       let record = store.entries[workloads[index].workload].record
-      workloads[index].access = access(at: selection.place(record, [[]]), &lookups)
+      workloads[index].access = access(at: selection.place(record, Self.untargetedService), &lookups)
       workloads[index].accessByService = accessByService(to: record, catalog, &lookups)
     }
     for index in gateways.indices where workloads.indices.contains(gateways[index].localWorkload) {
@@ -103,8 +104,8 @@ struct AccessCompiler: Sendable {
     }
     var leaving: [Int: AccessPolicies] = [:]
     for (service, names) in targeted.names { leaving[service] = access(at: Place(services: [names]), &lookups) }
-    let others = access(at: Place(services: [[]]), &lookups)
-    if !others.isEmpty { leaving[AccessPolicies.otherServices] = others }
+    let ofOtherServices = access(at: Place(services: Self.untargetedService), &lookups)
+    if !ofOtherServices.isEmpty { leaving[AccessPolicies.otherServices] = ofOtherServices }
     known = lookups
     return leaving
   }
@@ -125,17 +126,20 @@ struct AccessCompiler: Sendable {
     }
   }
 
+  /// Gives a listener its policies. If its Gateways have different ones, each Gateway API Gateway keeps its own, and the
+  /// listener itself gets those of the gateway workload.
   private mutating func apply(to listener: inout GatewayListener, of record: WorkloadRecord, _ lookups: inout [Known]) {
-    var own: [AccessPolicies] = []
-    for gateway in listener.passedGateways { own.append(access(at: selection.place(record, passing: gateway), &lookups)) }
-    if listener.hasIstioGateways { own.append(access(at: selection.place(record), &lookups)) }
-    let isAlike = own.allSatisfy { $0 == own.first }
-    if isAlike, let common = own.first {
+    var byGateway: [AccessPolicies] = []
+    for gateway in listener.passedGateways { byGateway.append(access(at: selection.place(record, passing: gateway), &lookups)) }
+    if listener.hasIstioGateways { byGateway.append(access(at: selection.place(record), &lookups)) }
+    let isAlike = byGateway.allSatisfy { $0 == byGateway.first }
+    if isAlike, let common = byGateway.first {
       listener.access = common
     } else {
       listener.access = access(at: selection.place(record), &lookups)
     }
-    listener.accessByGateway = isAlike ? [] : Array(own.prefix(listener.classes.count))
+    let gatewayAPICount: Int = listener.classes.count
+    listener.accessByGateway = isAlike ? [] : Array(byGateway.prefix(gatewayAPICount))
     if !isAlike { Self.markSharedHosts(of: &listener) }
     // Clients outside the mesh have no mesh certificate, so do not require mutual TLS.
     listener.access.mutualTLS = MutualTLSRequirement()
@@ -151,6 +155,8 @@ struct AccessCompiler: Sendable {
     }
   }
 
+  /// Returns a workload's policies by the service that is called, or nothing if no policy targets any of its services. A call
+  /// that names none of them (`otherServices`) must pass the policies of all.
   private mutating func accessByService(
     to record: WorkloadRecord, _ catalog: ServiceCatalog, _ lookups: inout [Known]
   ) -> [Int: AccessPolicies] {
@@ -183,7 +189,7 @@ struct AccessCompiler: Sendable {
     var lookups: [Known] = []
     let byService = copy.accessByService(to: record, catalog, &lookups)
     return service.flatMap { byService[$0] } ?? byService[AccessPolicies.otherServices]
-      ?? copy.access(at: selection.place(record, [[]]), &lookups)
+      ?? copy.access(at: selection.place(record, Self.untargetedService), &lookups)
   }
 
   /// Returns the access policies for calls through a gateway's listener.
@@ -209,6 +215,7 @@ struct AccessCompiler: Sendable {
     return found.access
   }
 
+  /// Compiles the policies of an enforcement point: those of its workload or Gateway, and a separate set for each service.
   private mutating func make(_ place: Place) -> Known {
     let all = policies.of(namespaces(of: place))
     var own = all.filter { applies($0, to: place) }
@@ -248,6 +255,11 @@ struct AccessCompiler: Sendable {
   private func namespaces(of place: Place) -> Set<String> {
     let named = [place.workload?.namespace, place.gateway?.key.namespace].compactMap { $0 }
     return Set(named + place.services.joined().map(\.namespace) + [selection.rootNamespace])
+  }
+
+  /// Whether the policy takes part in the rules of an enforcement point in any way.
+  private func affects(_ policy: SecurityPolicy, _ place: Place) -> Bool {
+    applies(policy, to: place) || isGuest(policy, at: place) || place.services.contains { concerns(policy, $0) }
   }
 
   private func applies(_ policy: SecurityPolicy, to place: Place) -> Bool {

@@ -47,6 +47,9 @@ struct AuthorizationCompiler {
     return traffic == .requests ? rules.requests : rules.connections
   }
 
+  /// Compiles the policies of one enforcement point. A call must pass the ALLOW policies of the workload and of each service
+  /// separately. The policies with other actions are pooled.
+  ///
   /// - Parameters:
   ///   - policies: the policies of the workload or Gateway, oldest first.
   ///   - services: the policies of each called service.
@@ -150,6 +153,7 @@ struct TrustDomainNames: Hashable {
     let rest = principal[slash...]
     if domain == "*" { return [principal] }
     if domain.hasPrefix("*") {
+      // A wildcard that covers one of the mesh's names covers all of them.
       let fits = names.contains { $0.hasSuffix(domain.dropFirst()) }
       return [principal] + (fits ? names.map { $0 + rest } : [])
     }

@@ -11,7 +11,10 @@ struct KeyServerCompiler: Sendable {
   private var rules: [TokenRule] = []
   private var urls: [TokenRule.KeySource: HTTPURL] = [:]
 
-  /// - Parameter callers: returns this node's workloads with the JWT rules that they enforce. It is called only if a URL names a service.
+  /// Recomputes `servers`: for each key source that a mesh service serves, the workloads on whose behalf the keys are fetched.
+  ///
+  /// - Parameter callers: returns this node's workloads with the JWT rules that they enforce. It is called only if a URL names
+  ///   a service.
   mutating func update(
     _ rules: [TokenRule], callers: () -> [Verifier], _ settings: MeshSettings, _ pool: inout ClusterPool
   ) {
@@ -20,28 +23,30 @@ struct KeyServerCompiler: Sendable {
       urls = rules.reduce(into: [:]) { $0[$1.keys] = $1.keys.url }
     }
     servers = [:]
-    let named = urls.filter { Self.host(of: $0.value, in: $0.key.namespace, settings, pool.catalog) != nil }
-    if named.isEmpty { return }
-    let all = callers()
+    let urlsInMesh = urls.filter { Self.host(of: $0.value, in: $0.key.namespace, settings, pool.catalog) != nil }
+    if urlsInMesh.isEmpty { return }
+    let allVerifiers = callers()
     // Sort for determinism, because new clusters are numbered in this order.
-    for (source, url) in named.sorted(by: { ($0.value, $0.key.namespace ?? "") < ($1.value, $1.key.namespace ?? "") }) {
+    for (source, url) in urlsInMesh.sorted(by: { ($0.value, $0.key.namespace ?? "") < ($1.value, $1.key.namespace ?? "") }) {
       var identities: Set<SPIFFEID> = []
-      let verifiers = all.filter { $0.rules.contains { $0.keys == source } }
-      let users = verifiers.filter { identities.insert($0.identity).inserted }
+      let verifiers = allVerifiers.filter { $0.rules.contains { $0.keys == source } }
+      let onePerIdentity = verifiers.filter { identities.insert($0.identity).inserted }
       // A team's DestinationRules must not decide how the keys of a mesh-wide policy are fetched for others.
-      let trusted = users.filter { !settings.teams.contains($0.client.scope.namespace) }
-      let own = (trusted.isEmpty || source.namespace != nil ? users : trusted).prefix(CompilerLimits.keyCallersMax)
+      let outsideTeams = onePerIdentity.filter { !settings.teams.contains($0.client.scope.namespace) }
+      let excludesTeams: Bool = source.namespace == nil && !outsideTeams.isEmpty
+      let fetchers = (excludesTeams ? outsideTeams : onePerIdentity).prefix(CompilerLimits.keyCallersMax)
       // Skip external issuers, so that their discovery documents cannot direct a JWKS fetch into the mesh.
-      guard let first = Self.server(at: url, in: source.namespace, for: own, settings, &pool) else { continue }
+      guard let first = Self.server(at: url, in: source.namespace, for: fetchers, settings, &pool) else { continue }
       servers[source] = [first]
       if let location = locations[source],
-        let second = Self.server(at: location, in: source.namespace, for: own, settings, &pool)
+        let second = Self.server(at: location, in: source.namespace, for: fetchers, settings, &pool)
       {
         servers[source]?.append(second)
       }
     }
   }
 
+  /// A workload of this node, with the JWT rules that it enforces.
   struct Verifier {
     let client: LocalClient
     let identity: SPIFFEID
@@ -71,7 +76,8 @@ struct KeyServerCompiler: Sendable {
     return endings.lazy.map { url.host + $0 }.first { !catalog.services(named: $0).isEmpty }
   }
 
-  /// Returns nil if the node fetches from the host directly, as it does for hosts outside the mesh.
+  /// Returns the service behind a URL, with the cluster through which each caller reaches it. Nil if the node fetches from the
+  /// host directly, as it does for hosts outside the mesh.
   private static func server(
     at url: HTTPURL, in namespace: String?, for callers: ArraySlice<Verifier>, _ settings: MeshSettings,
     _ pool: inout ClusterPool
@@ -83,13 +89,15 @@ struct KeyServerCompiler: Sendable {
     let entry = pool.catalog.entries[service]
     // Require static or DNS resolution, because only listed addresses can be checked before a call.
     if case .entry(let written) = entry.source, written.resolution != .dns, written.resolution != .fixed { return nil }
+    // A service that only resolves its own name in DNS adds nothing to a direct fetch, unless a policy configures TLS for it.
     let isOnlyItsName = entry.resolvedNames == [host]
     var found: [KeyServer.Requester] = []
     for caller in callers {
       let rule = pool.rule(forService: service, client: caller.client.scope)
       var desired = pool.desired(service, port: port, nil, rule, caller.client.scope)
       let mode = TrafficPolicyCompiler.blocks(rule, subset: nil, port: url.port).tls?.mode
-      if desired.key.backendTLS == nil, mode != .simple, mode != .mutual {
+      let originatesTLS: Bool = desired.key.backendTLS != nil || mode == .simple || mode == .mutual
+      if !originatesTLS {
         if isOnlyItsName { continue }
         if url.isSecure { desired = desired.verifying(url.host) }
       }

@@ -33,12 +33,12 @@ struct PolicySelection {
         reference.key(in: namespace) == gateway.key || names(reference, of: namespace, class: gateway.className)
       }
     }
-    // Another namespace's policy must not widen the default gateway's ALLOW, even if a Gateway repeats that gateway's labels.
-    var isGuest: Bool { !isolates(namespace) && GatewayLabels.isDefault(labels) && target.selects(labels) }
-    if let gateway, namespace == gateway.key.namespace || namespace == rootNamespace,
-      target.selectedGateway == gateway.key.name || (target.singlesOut(gateway.podLabels) && !isGuest)
-    {
-      return true
+    if let gateway, namespace == gateway.key.namespace || namespace == rootNamespace {
+      if target.selectedGateway == gateway.key.name { return true }
+      // A selector may also match the labels that the Gateway's pods would have. But if it matches the default gateway too, the
+      // policy remains a guest there (see `isShared`), so that it cannot widen that gateway's ALLOW policies.
+      var isGuest: Bool { !isolates(namespace) && GatewayLabels.isDefault(labels) && target.selects(labels) }
+      if target.singlesOut(gateway.podLabels), !isGuest { return true }
     }
     return (namespace == workloadNamespace || namespace == rootNamespace) && target.selects(labels)
   }

@@ -93,6 +93,7 @@ struct RuleTests {
       case .destinationPort:
         guard let port = UInt16(value) else { return nil }
         matches.append(.ports(port...port))
+      // `*.example.com:*` has a wildcard at both ends, which `text` does not support.
       case .host where value.hasPrefix("*") && value.hasSuffix(":*"):
         matches.append(.parts([[], Array(value.lowercased().utf8.dropFirst().dropLast()), []]))
       case .host, .serverName: matches.append(Self.text(value.lowercased()))

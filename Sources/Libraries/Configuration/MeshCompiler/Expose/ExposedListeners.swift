@@ -13,12 +13,12 @@ struct ExposedListeners {
     for index in listeners.indices where !listeners[index].table.ports.isEmpty {
       for route in orphans { close(route, at: &listeners[index]) }
       let gateways = listeners[index].keys.compactMap { objects[$0]?.stored.object }
-      let own = gateways.filter(Exposure.hasWritten)
-      if own.isEmpty { continue }
-      let others = gateways.filter { !Exposure.hasWritten($0) }
-      let exposed = others.isEmpty ? ["*"] : own.flatMap(Exposure.hosts)
-      listeners[index].exposedHosts = HostSet(exposed, except: others.flatMap(Exposure.hosts))
-      if listeners[index].role.isHTTPS { bindLists(of: own[0].key, in: &listeners[index].access.requests) }
+      let exposedGateways = gateways.filter(Exposure.hasWritten)
+      if exposedGateways.isEmpty { continue }
+      let otherGateways = gateways.filter { !Exposure.hasWritten($0) }
+      let exposed = otherGateways.isEmpty ? ["*"] : exposedGateways.flatMap(Exposure.hosts)
+      listeners[index].exposedHosts = HostSet(exposed, except: otherGateways.flatMap(Exposure.hosts))
+      if listeners[index].role.isHTTPS { bindLists(of: exposedGateways[0].key, in: &listeners[index].access.requests) }
     }
   }
 
@@ -27,9 +27,11 @@ struct ExposedListeners {
   /// The routes created by `expose` whose Gateway was later deleted manually.
   private var orphans: [GatewayAPI.Topology.Route] {
     (topology?.routes ?? []).filter { route in
+      // `expose` gives a route and its only Gateway the same name.
       let gateway = ObjectKey(kind: .kubernetesGateway, namespace: route.key.namespace, name: route.key.name)
-      return route.common.parents.map(\.name) == [gateway.name] && topology?.teams.contains(gateway.namespace) == false
-        && objects[gateway] == nil && objects[route.key].map { Exposure.hasWritten($0.stored.object) } == true
+      guard route.common.parents.map(\.name) == [gateway.name], objects[gateway] == nil else { return false }
+      guard topology?.teams.contains(gateway.namespace) == false, let stored = objects[route.key]?.stored else { return false }
+      return Exposure.hasWritten(stored.object)
     }
   }
 
@@ -50,8 +52,9 @@ struct ExposedListeners {
 
   // MARK: Lists of users and addresses
 
-  /// The allowlists apply to every host name of their Gateway, and the user list is tied to its login. That list is still stored
-  /// as a DENY policy, because older nodes enforce it in that form.
+  /// Adjusts the DENY rules in which `expose` stores a Gateway's allowlists, a form that older nodes can enforce too. At an
+  /// Istio Gateway the rules lose their host conditions, so that they cover all of its names. The list of users is limited to
+  /// the users of the Gateway's identity provider.
   private func bindLists(of gateway: ObjectKey, in policies: inout AuthorizationPolicies) {
     guard let rules = policies.deny?.rules else { return }
     let users = HostPolicy.users.key(at: gateway)

@@ -26,11 +26,12 @@ extension GatewayAPI.Topology {
   /// those of the service's; other namespaces' routes are for their own clients only (Gateway API, GAMMA).
   func attached(host: String, namespace: String, port: UInt16, seenFrom client: String, _ isMeant: (Route) -> Bool) -> [Route] {
     guard let attached = meshAttachments[host] else { return [] }
-    let here = attached.filter { $0.port == nil || $0.port == port }.map { routes[$0.route] }.filter(isMeant)
-    let consumers = here.filter { $0.key.namespace == client && $0.key.namespace != namespace }
+    let onPort = attached.filter { $0.port == nil || $0.port == port }.map { routes[$0.route] }.filter(isMeant)
+    let consumerRoutes = onPort.filter { $0.key.namespace == client && $0.key.namespace != namespace }
+    if !consumerRoutes.isEmpty { return consumerRoutes }
+    // A team's routes apply to other namespaces' clients only if they lead to the team's own services.
     let isOfOtherTeam = client != namespace && teams.contains(namespace)
-    return consumers.isEmpty
-      ? here.filter { $0.key.namespace == namespace && (!isOfOtherTeam || $0.callsOnlyOwnServices) } : consumers
+    return onPort.filter { $0.key.namespace == namespace && (!isOfOtherTeam || $0.callsOnlyOwnServices) }
   }
 }
 

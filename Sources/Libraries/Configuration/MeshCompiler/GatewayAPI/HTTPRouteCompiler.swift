@@ -109,16 +109,18 @@ extension GatewayAPI {
 
     // MARK: Actions
 
+    /// Compiles a rule without its matches. It redirects or forwards, and answers 500 for an unsupported filter or no backend.
     private func route(
       _ rule: HTTPRule, at place: Place, _ origin: RouteOrigin, _ destination: Destination
     ) -> SnapshotModel.Route {
       let name = rule.name.isEmpty ? "\(place.route.namespace).\(place.route.name).\(origin.rule)" : rule.name
       // Treat the filters of a sole backend as filters of the rule.
-      let only = rule.backends.count == 1 ? rule.backends[0].filters : []
-      let filters = rule.filters + only
+      let ofSoleBackend = rule.backends.count == 1 ? rule.backends[0].filters : []
+      let filters = rule.filters + ofSoleBackend
       var route = SnapshotModel.Route(name: name, origin: origin, matches: [], action: Self.serverError)
       route.retry = retry(rule)
       route.session = rule.session?.persistence(of: origin.description, rule.matches)
+      // With retries, the backend timeout limits each attempt instead of the whole request. Zero disables a timeout.
       route.timeout = [rule.requestTimeout, rule.retry == nil ? rule.backendTimeout : nil]
         .compactMap { $0 }.filter { $0 > .zero }.min()
       for filter in filters { apply(filter, to: &route, place, destination) }

@@ -33,16 +33,20 @@ extension GatewayAPI {
     /// address is not reachable at the others.
     private func byAddress(_ indices: [Int]) -> [(bind: String?, indices: [Int])] {
       guard XDSRole(labels: site.labels) == nil else { return [(nil, indices)] }
-      let places = site.addresses.map { address -> (bind: String?, indices: [Int]) in
-        let here = indices.filter { index in
-          let asked = topology.placements[topology.listeners[index].gateway]?.addresses ?? []
-          return asked.isEmpty || asked.contains(address)
+      let atOwnAddresses = site.addresses.map { address -> (bind: String?, indices: [Int]) in
+        let reachable = indices.filter { index in
+          let requested = topology.placements[topology.listeners[index].gateway]?.addresses ?? []
+          return requested.isEmpty || requested.contains(address)
         }
-        return (address, here)
+        return (address, reachable)
       }
       let vips = indices.flatMap(gatewayVIPs).removingRepeats().filter { !site.addresses.contains($0) }
-      return (places.allSatisfy { $0.indices == indices } ? [(nil, indices)] : places)
-        + vips.map { address in (address, indices.filter { gatewayVIPs($0).contains(address) }) }
+      let atVIPs = vips.map { vip -> (bind: String?, indices: [Int]) in
+        (vip, indices.filter { gatewayVIPs($0).contains(vip) })
+      }
+      let areAllEverywhere: Bool = atOwnAddresses.allSatisfy { $0.indices == indices }
+      let atGateway: [(bind: String?, indices: [Int])] = areAllEverywhere ? [(nil, indices)] : atOwnAddresses
+      return atGateway + atVIPs
     }
 
     /// Returns the invalid listeners that still reserve their host name, so that a wildcard listener of another owner cannot serve it.
@@ -69,6 +73,8 @@ extension GatewayAPI {
       }
     }
 
+    /// Compiles the listeners that this gateway serves, by port and then by address. A listener is reported and left out if its
+    /// port is taken, or if its routes exceed the budget of a shared port.
     func compile(findings: inout [Finding], _ destination: HTTPRouteCompiler.GatewayDestination) -> [GatewayListener] {
       let placed = topology.listeners.indices.filter { serves(topology.listeners[$0].gateway) }
       findings += placed.compactMap { topology.listeners[$0].missingCertificate }
@@ -79,17 +85,19 @@ extension GatewayAPI {
       .sorted { ($0.key.port, $0.key.name) < ($1.key.port, $1.key.name) }
       for (place, all) in ports {
         let port = place.port
-        let here = admitted(all.filter { topology.listeners[$0].isServed }, to: port, &findings)
+        let unblocked = admitted(all.filter { topology.listeners[$0].isServed }, to: port, &findings)
         if place.isUDP, XDSRole(labels: site.labels) != nil {
-          for index in here { findings.append(conflict(index, "port \(port) is UDP, which only a node's own gateway serves")) }
+          for index in unblocked {
+            findings.append(conflict(index, "port \(port) is UDP, which only a node's own gateway serves"))
+          }
           continue
         }
-        let plain = here.filter { topology.listeners[$0].spec.protocol == "HTTP" }
+        let plain = unblocked.filter { topology.listeners[$0].spec.protocol == "HTTP" }
         let excess = SharedPortBudget.excess(among: plain, topology, room: CompilerLimits.sharedRouteBytesMax / ports.count)
         for index in excess.sorted() {
           findings.append(conflict(index, "its routes × the hosts of older Gateways on port \(port) compile to too much"))
         }
-        let served = here.filter { !excess.contains($0) }
+        let served = unblocked.filter { !excess.contains($0) }
         for (bind, indices) in byAddress(served + closedListeners(among: all, beside: served, port: port)) {
           let isAtVIP = indices.contains { gatewayVIPs($0).contains(bind ?? "") }
           for var listener in listeners(indices, port: port, &findings, destination) {
@@ -150,25 +158,29 @@ extension GatewayAPI {
     private func table(
       _ indices: [Int], of gateways: [ObjectKey] = [], port: UInt16, _ destination: HTTPRouteCompiler.GatewayDestination
     ) -> (RouteTable, owners: [[Int]]) {
-      let byName = Dictionary(grouping: indices) { topology.listeners[$0].spec.hostname ?? "*" }
-      let wildcards = byName.keys.filter { $0.hasPrefix("*") }.sorted(by: HostName.isMoreSpecific)
-      var hosts = Set(byName.keys)
+      let listenersByHost = Dictionary(grouping: indices) { topology.listeners[$0].spec.hostname ?? "*" }
+      let wildcardsOfListeners = listenersByHost.keys.filter { $0.hasPrefix("*") }.sorted(by: HostName.isMoreSpecific)
+      var hosts = Set(listenersByHost.keys)
       for item in attachments(of: indices) { hosts.formUnion(item.hostnames) }
-      var byHostname: [String: [Int]] = [:]
+      var attachmentsByHost: [String: [Int]] = [:]
       for attachment in indices.filter({ topology.listeners[$0].isServed }).flatMap({ topology.listeners[$0].attachments }) {
-        for name in topology.attachments[attachment].hostnames { byHostname[name, default: []].append(attachment) }
+        for name in topology.attachments[attachment].hostnames { attachmentsByHost[name, default: []].append(attachment) }
       }
-      let wildcardsOfRoutes = byHostname.keys.filter { $0.hasPrefix("*") }
+      let wildcardsOfRoutes = attachmentsByHost.keys.filter { $0.hasPrefix("*") }
       var virtualHosts = VirtualHostTable()
       var ownersByHost: [[Int]] = []
       for host in hosts.sorted(by: HostName.isMoreSpecific) {
-        guard let own = byName[host] ?? wildcards.first(where: { HostName.covers($0, host) }).flatMap({ byName[$0] }) else {
-          continue
-        }
+        let closestName: String? =
+          listenersByHost[host] != nil ? host : wildcardsOfListeners.first { HostName.covers($0, host) }
+        guard let closestName, let listenersOfHost = listenersByHost[closestName] else { continue }
+        // The host gets those routes of its listeners that name it, or a wildcard above it.
         let names = [host] + wildcardsOfRoutes.filter { HostName.covers($0, host) }
-        let covering = names.flatMap { byHostname[$0] ?? [] }.filter { own.contains(topology.attachments[$0].listener) }
+        let covering = names.flatMap { attachmentsByHost[$0] ?? [] }.filter {
+          listenersOfHost.contains(topology.attachments[$0].listener)
+        }
         let candidates = candidates(among: covering, host)
-        let routes = compiler.routes(candidates, port: own.first.map { topology.listeners[$0].spec.port } ?? port, destination)
+        let writtenPort: UInt16 = listenersOfHost.first.map { topology.listeners[$0].spec.port } ?? port
+        let routes = compiler.routes(candidates, port: writtenPort, destination)
         virtualHosts.add(name: "\(host):\(port)", domains: [host], content: Lazy(HostRoutes(routes)))
         if gateways.count > 1 { ownersByHost.append(routes.map { owner(of: $0, among: candidates, gateways) }) }
       }

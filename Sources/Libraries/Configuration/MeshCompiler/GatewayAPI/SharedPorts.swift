@@ -34,21 +34,24 @@ struct SharedPorts {
     }
   }
 
+  /// Merges two plain HTTP listeners. The Gateway API's virtual hosts come first, since `owners` is indexed by virtual host and
+  /// covers only those.
   private func merge(_ istio: GatewayListener, _ added: GatewayListener) -> GatewayListener {
-    let theirs = istio.table.ports.flatMap(\.virtualHosts)
-    let named = namesOfIstio(within: added.plainHosts, servers: istio.plainHosts, theirs)
-    let ofGatewayAPI = HostSet(added.plainHosts, except: named)
+    let hostsOfIstio = istio.table.ports.flatMap(\.virtualHosts)
+    let claimedByIstio = namesOfIstio(within: added.plainHosts, servers: istio.plainHosts, hostsOfIstio)
+    let ofGatewayAPI = HostSet(added.plainHosts, except: claimedByIstio)
     var merged = istio
     var table = VirtualHostTable()
+    let hasOneGateway: Bool = added.owners.isEmpty
     for (index, host) in added.table.ports.flatMap(\.virtualHosts).enumerated() where ofGatewayAPI.covers(host.domains[0]) {
       table.add(name: host.name, domains: host.domains, content: host.content)
-      merged.owners.append(added.owners.isEmpty ? host.routes.map { _ in 0 } : added.owners[index])
+      merged.owners.append(hasOneGateway ? host.routes.map { _ in 0 } : added.owners[index])
     }
-    for host in theirs where !ofGatewayAPI.covers(host.domains[0]) {
+    for host in hostsOfIstio where !ofGatewayAPI.covers(host.domains[0]) {
       table.add(name: host.name, domains: host.domains, content: host.content)
     }
     // A server without routes still reserves its host name, so that the other API's wildcard does not serve it.
-    for name in named { table.add(name: "\(name):\(istio.port)", domains: [name], content: Lazy(HostRoutes([]))) }
+    for name in claimedByIstio { table.add(name: "\(name):\(istio.port)", domains: [name], content: Lazy(HostRoutes([]))) }
     merged.table.ports = [table.portTable(istio.port)]
     merged.gateways = added.gateways + istio.gateways
     merged.plainHosts += added.plainHosts
@@ -56,7 +59,7 @@ struct SharedPorts {
     merged.podLabels = added.podLabels
     merged.isAtVIP = added.isAtVIP
     merged.redirectHosts = HostSet(
-      istio.httpsRedirectHosts + named.filter(istio.redirectHosts.covers), except: added.plainHosts)
+      istio.httpsRedirectHosts + claimedByIstio.filter(istio.redirectHosts.covers), except: added.plainHosts)
     return merged
   }
 

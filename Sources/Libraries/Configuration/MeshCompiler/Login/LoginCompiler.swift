@@ -17,6 +17,7 @@ struct LoginCompiler: Sendable {
   /// The settings common to all listeners. Unchanged values keep their storage, so snapshot comparison skips them.
   private var common = GatewayLogins()
 
+  /// Reads the login policies again if they have changed, with the headers and query parameters that they reserve.
   mutating func update(_ objects: inout ConfigStore, _ settings: MeshSettings) {
     guard isStale else { return }
     attachments = nil
@@ -33,8 +34,8 @@ struct LoginCompiler: Sendable {
     if common.targets != attachments.targets { common.targets = attachments.targets }
     findings = attachments.findings
     // Skip the Secrets: they name no headers, and one of them may have crashed the node.
-    let whole = LoginAttachments(stored.filter { $0.key.kind != .secret }, teams: settings.teams)
-    secretParameters = (attachments.logins + whole.logins).flatMap { login in
+    let includingWithheld = LoginAttachments(stored.filter { $0.key.kind != .secret }, teams: settings.teams)
+    secretParameters = (attachments.logins + includingWithheld.logins).flatMap { login in
       (login.apiKeys?.places ?? []).compactMap { place -> SecretParameter? in
         guard case .query(let name) = place else { return nil }
         return SecretParameter(name: name, namespace: settings.confines(login) ? login.namespace : nil)
@@ -42,11 +43,13 @@ struct LoginCompiler: Sendable {
     }.removingRepeats()
     headers = [
       LoginHeaders(attachments, tokens: objects.oldestFirst([.requestAuthentication]).map(\.stored), settings),
-      LoginHeaders(whole, tokens: stored.sorted(by: StoredObject.isOlder), settings),
+      LoginHeaders(includingWithheld, tokens: stored.sorted(by: StoredObject.isOlder), settings),
     ].filter { !$0.isEmpty }
   }
 
-  /// Call this after everything else that changes routes or access.
+  /// Gives each HTTP listener its logins and reserved headers, and returns the conflicts between logins. An Envoy gateway
+  /// cannot log users in, so its protected routes are closed instead. Call this after everything else that changes routes or
+  /// access.
   ///
   /// - Parameter record: returns the gateway workload of a listener.
   func apply(
@@ -74,7 +77,8 @@ struct LoginCompiler: Sendable {
       var reserved: [String: GatewayLogins.ReservedHeader] = [:]
       for source in headers { source.reserve(in: &reserved, at: place) }
       logins.reservedHeaders = reserved.sorted { $0.key < $1.key }.map(\.value)
-      if let topology, !listener.classes.isEmpty, !logins.used.isEmpty {
+      let hasGatewayAPIGateways: Bool = !listener.classes.isEmpty
+      if let topology, hasGatewayAPIGateways, !logins.used.isEmpty {
         let site = GatewaySite(workload, hosts: [settings.localAddress, settings.secondAddress].compactMap(\.self))
         logins.sites = attachments.sites(of: gateways.flatMap { served[$0] ?? [] }, at: listener, of: site, topology)
       }
@@ -84,7 +88,8 @@ struct LoginCompiler: Sendable {
         logins.sites += sites
       }
       conflicts += attachments.conflicts(among: logins.sites, at: listener.port)
-      if XDSRole(labels: workload.labels) == nil {
+      let isOwnProxy: Bool = XDSRole(labels: workload.labels) == nil
+      if isOwnProxy {
         listeners[index].use(logins)
       } else if !logins.used.isEmpty {
         listeners[index].table.close(because: "this gateway is an Envoy, which cannot log users in") { [logins] route, host in

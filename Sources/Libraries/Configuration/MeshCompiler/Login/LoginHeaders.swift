@@ -15,12 +15,13 @@ struct LoginHeaders: Sendable {
   init(_ attachments: LoginAttachments, tokens: [StoredObject], _ settings: MeshSettings) {
     self.attachments = attachments
     byGateway = attachments.loginsByGateway
-    let behind = attachments.services(domain: settings.domain)
+    let hostsByLogin = attachments.services(domain: settings.domain)
     for (index, login) in attachments.logins.enumerated() {
-      let own = settings.confines(login) ? ".\(login.namespace).svc.\(settings.domain)" : ""
+      // A confined login reserves its headers only at the services of its own namespace. The empty suffix matches every host.
+      let hostSuffix = settings.confines(login) ? ".\(login.namespace).svc.\(settings.domain)" : ""
       let claimed = Self.claimHeaders(of: login, among: tokens, settings).removingRepeats()
       for name in login.identityHeaders + claimed.prefix(CompilerLimits.claimHeadersMax) {
-        services[name, default: []].formUnion((behind[index] ?? []).filter { $0.hasSuffix(own) })
+        services[name, default: []].formUnion((hostsByLogin[index] ?? []).filter { $0.hasSuffix(hostSuffix) })
       }
     }
   }

@@ -80,9 +80,11 @@ struct ListenerPatchCompiler {
       if !named.isDisjoint(with: listener.gateways) { written.append((entry, settings)) }
     }
     let agreed = written.flatMap { entry, settings in
-      let sharing = [.listener, .listenerFilter].contains(entry.patch.applyTo) ? port.gateways : listener.gateways
+      let isOfSocket: Bool = [.listener, .listenerFilter].contains(entry.patch.applyTo)
+      let affectedGateways = isOfSocket ? port.gateways : listener.gateways
       return settings.filter { setting in
-        guard let other = sharing.first(where: { askers[setting]?.contains($0) != true }) else { return true }
+        let askingGateways: Set<String> = askers[setting] ?? []
+        guard let other = affectedGateways.first(where: { !askingGateways.contains($0) }) else { return true }
         findings.append(
           entry.notEnforced(
             "at port \(listener.place.name): its settings would hold for the Gateway \(other), too",
@@ -90,7 +92,8 @@ struct ListenerPatchCompiler {
         return false
       }
     }
-    // Deduplicate settings, such as a log that two Gateways request. Keep reply mappers, since the first match wins there.
+    // Keep only the last of equal settings, such as a log that two Gateways request. Keep all reply mappers, since the first
+    // match wins there.
     var seen: Set<ListenerSetting> = []
     let lastFirst: [ListenerSetting] = agreed.reversed().filter { setting in
       if case .replyMapper = setting { return true }

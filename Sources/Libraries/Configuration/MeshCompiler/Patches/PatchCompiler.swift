@@ -5,10 +5,12 @@ import SnapshotModel
 /// Gives each workload the patches of its HTTP filters and routes, with the names in them resolved.
 struct PatchCompiler {
   let index: PatchIndex
-  /// The global rate limit configurations from ConfigMaps, by rate limit domain.
-  private var domains: [String: RateLimitDomain] = [:]
-  /// The rate limit domains of each team's namespace and of the root namespace, keyed by namespace.
-  private var ownDomains: [String: [String: RateLimitDomain]] = [:]
+  /// The configurations of global rate limits for namespaces that are not teams, by domain. The oldest ConfigMap outside the
+  /// teams that defines a domain wins.
+  private var domainsOutsideTeams: [String: RateLimitDomain] = [:]
+  /// The configurations that a team may use, by namespace and domain: those of its own namespace, and those of the root
+  /// namespace.
+  private var domainsByNamespace: [String: [String: RateLimitDomain]] = [:]
   private(set) var findings: [Finding] = []
 
   init() { index = PatchIndex() }
@@ -19,11 +21,12 @@ struct PatchCompiler {
     for stored in objects {
       guard case .configMap(let map) = stored.object.spec else { continue }
       let namespace = stored.key.namespace
-      let isOfTeam = selection.teams.contains(stored.key.namespace)
+      let isOfTeam = selection.teams.contains(namespace)
+      let isUsableByTeams: Bool = isOfTeam || namespace == selection.rootNamespace
       for domain in RateLimitConfiguration.domains(in: map) {
-        if !isOfTeam, domains[domain.name] == nil { domains[domain.name] = domain }
-        if isOfTeam || namespace == selection.rootNamespace, ownDomains[namespace]?[domain.name] == nil {
-          ownDomains[namespace, default: [:]][domain.name] = domain
+        if !isOfTeam, domainsOutsideTeams[domain.name] == nil { domainsOutsideTeams[domain.name] = domain }
+        if isUsableByTeams, domainsByNamespace[namespace]?[domain.name] == nil {
+          domainsByNamespace[namespace, default: [:]][domain.name] = domain
         }
       }
     }
@@ -31,8 +34,8 @@ struct PatchCompiler {
   }
 
   private func limits(of name: String, for namespace: String) -> RateLimitDomain? {
-    guard index.selection.teams.contains(namespace) else { return domains[name] }
-    var found = ownDomains[namespace]?[name] ?? ownDomains[index.selection.rootNamespace]?[name]
+    guard index.selection.teams.contains(namespace) else { return domainsOutsideTeams[name] }
+    var found = domainsByNamespace[namespace]?[name] ?? domainsByNamespace[index.selection.rootNamespace]?[name]
     // Rate limit budgets are keyed by domain name, so prefix it to stop a team from using up others' budgets.
     found?.name = "\(namespace)/\(name)"
     return found
@@ -42,11 +45,13 @@ struct PatchCompiler {
   private func changesOfRootFilters() -> [Finding] {
     let root = index.selection.rootNamespace
     let inserting = index.entries.filter { $0.namespace == root && $0.patch.placement != nil }.map(\.patch)
-    let names = Set(inserting.map(\.name))
-    let running = Set(inserting.filter { !$0.isDisabled && $0.effects[UnconfiguredFilter.self] == nil }.map(\.name))
+    let insertedNames = Set(inserting.map(\.name))
+    let runningNames = Set(inserting.filter { !$0.isDisabled && $0.effects[UnconfiguredFilter.self] == nil }.map(\.name))
     return index.entries.filter { $0.namespace != root && index.selection.isolates($0.namespace) }.compactMap { entry in
-      var changed = entry.patch.effects.all.compactMap { ($0 as? FilterOverride)?.filter }.first(where: running.contains)
-      if [.remove, .replace].contains(entry.patch.operation), let name = entry.patch.subFilter, names.contains(name) {
+      // A patch changes a filter by removing or replacing it, or by overriding the settings of one that runs.
+      let overriddenNames = entry.patch.effects.all.compactMap { ($0 as? FilterOverride)?.filter }
+      var changed = overriddenNames.first(where: runningNames.contains)
+      if [.remove, .replace].contains(entry.patch.operation), let name = entry.patch.subFilter, insertedNames.contains(name) {
         changed = name
       }
       return changed.map {
@@ -57,6 +62,7 @@ struct PatchCompiler {
     }
   }
 
+  /// Gives each workload its patches, and puts the routes that they insert into the tables of gateways.
   func apply(
     to workloads: inout [LocalWorkload], _ gateways: inout [GatewayListener], _ clients: [LocalClient], _ objects: ConfigStore,
     _ pool: inout ClusterPool
@@ -75,16 +81,19 @@ struct PatchCompiler {
     }
   }
 
+  /// Returns the filter and route patches that select a workload, each with the part of the traffic that it covers. Nil if none
+  /// has any effect.
   func patches(
     of record: WorkloadRecord, _ listeners: [GatewayListener], _ objects: ConfigStore, _ catalog: ServiceCatalog
   ) -> WorkloadPatches? {
     let reach = WorkloadReach(of: record, listeners, objects, catalog, index.selection)
     let root = index.selection.rootNamespace
     let selected = index.entries.compactMap { entry -> (entry: PatchIndex.Entry, scope: PatchScope)? in
-      guard entry.patch.proxy?.holds(for: record) != false, let found = reach.traffic(of: entry.target, of: entry.namespace)
-      else { return nil }
+      let matchesProxy: Bool = entry.patch.proxy?.holds(for: record) ?? true
+      guard matchesProxy, let traffic = reach.traffic(of: entry.target, of: entry.namespace) else { return nil }
       var scope = PatchScope(entry.patch.match)
-      (scope.gateways, scope.exemptServices) = found
+      scope.gateways = traffic.gateways
+      scope.exemptServices = traffic.exemptServices
       if index.selection.isolates(entry.namespace), entry.namespace != root { scope.sparedNamespace = root }
       return (entry, scope)
     }
@@ -117,6 +126,7 @@ struct PatchCompiler {
     return effects
   }
 
+  /// Maps each port on which the workload listens to the service ports that lead there.
   private static func servicePorts(of record: WorkloadRecord, _ catalog: ServiceCatalog) -> [UInt16: [UInt16]] {
     var found: [UInt16: Set<UInt16>] = [:]
     for entry in catalog.services(of: record).map({ catalog.entries[$0] }) {
@@ -154,13 +164,18 @@ struct WorkloadReach {
     }
   }
 
-  /// Returns the Gateways that a target covers and the services that it exempts, or nil if it misses the workload entirely.
+  /// Returns the part of the workload's traffic that a target covers, or nil if it misses the workload entirely.
+  ///
+  /// - Returns: `gateways`, the Gateways whose traffic is covered, or nil if the target selects the workload as a whole; and
+  ///   `exemptServices`, the workload's services whose calls are not covered, or nil if the target names none of its services.
   func traffic(of target: PolicyTarget, of namespace: String) -> (gateways: Set<String>?, exemptServices: Set<Int>?)? {
-    if selection.selects(target, of: namespace, record) { return (nil, []) }
+    let coversAllTraffic: Bool = selection.selects(target, of: namespace, record)
+    if coversAllTraffic { return (gateways: nil, exemptServices: []) }
     if target.references.isEmpty, !record.isGateway { return nil }
     let gateways = passed.named(by: target, of: namespace, record, selection)
     let exempt = services.filter { !selection.concerns(target, of: namespace, callsTo: $0.names) }
-    let exemptServices = exempt.count == services.count ? nil : Set(exempt.map(\.index))
-    return gateways.isEmpty && exemptServices == nil ? nil : (gateways, exemptServices)
+    let coversAnyService: Bool = exempt.count < services.count
+    guard coversAnyService || !gateways.isEmpty else { return nil }
+    return (gateways: gateways, exemptServices: coversAnyService ? Set(exempt.map(\.index)) : nil)
   }
 }

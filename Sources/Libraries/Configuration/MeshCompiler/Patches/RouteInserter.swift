@@ -33,7 +33,7 @@ struct RouteInserter {
       case .forward(let name, let prefix, let authority):
         inserted = route(.forward([WeightedDestination(cluster: pool.cluster(name, client), clusterName: name, weight: 1)]))
         inserted.timeout = Self.timeout
-        if (prefix ?? authority) != nil {
+        if prefix != nil || authority != nil {
           inserted.rewrite = RewritePolicy(uri: prefix.map { .replace($0) }, authority: authority)
         }
       }
@@ -47,14 +47,17 @@ struct RouteInserter {
     let gateways = listener.gateways
     for port in listener.table.ports.indices {
       for (index, host) in listener.table.ports[port].virtualHosts.enumerated() {
-        let passed = listener.owners.indices.contains(index) ? gateways : listener.gateways(ofOwner: nil)
-        let due = insertions.filter {
-          $0.scope.gateways?.isDisjoint(with: passed) != true
-            && $0.scope.match.holds(forVirtualHostOf: RouteNames($0.route, match: nil, in: host), at: site)
+        let hasOwnerPerRoute: Bool = listener.owners.indices.contains(index)
+        let gatewaysOfHost = hasOwnerPerRoute ? gateways : listener.gateways(ofOwner: nil)
+        let due = insertions.filter { insertion in
+          let targetsOtherGateways: Bool = insertion.scope.gateways?.isDisjoint(with: gatewaysOfHost) ?? false
+          return !targetsOtherGateways
+            && insertion.scope.match.holds(forVirtualHostOf: RouteNames(insertion.route, match: nil, in: host), at: site)
         }
         if due.isEmpty { continue }
         var patched = host
-        if listener.owners.indices.contains(index) {
+        if hasOwnerPerRoute {
+          // The owners must stay in step with the routes, so these cannot be compiled lazily.
           let result = Self.insert(due, into: host, at: site, owners: listener.owners[index], among: gateways)
           patched.content = Lazy(HostRoutes(result.routes))
           listener.owners[index] = result.owners

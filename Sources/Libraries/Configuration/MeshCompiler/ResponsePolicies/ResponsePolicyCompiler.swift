@@ -9,6 +9,7 @@ struct ResponsePolicyCompiler {
 
   var findings: [Finding] { attachments.findings }
 
+  /// Gives each HTTP listener a table of the policies of its Gateways, hosts and routes, unless none of them has a policy.
   mutating func apply(
     to listeners: inout [GatewayListener], _ objects: inout ConfigStore, _ topology: GatewayAPI.Topology?, teams: Set<String>,
     site: (_ localWorkload: Int) -> GatewaySite
@@ -24,12 +25,14 @@ struct ResponsePolicyCompiler {
     var ofIstio: [[ObjectKey]: ResponsePolicyTable?] = [:]
     for (index, listener) in listeners.enumerated() where PatchSite(listener).isHTTP {
       let keys = listener.keys
-      if let known = ofIstio[keys] {
-        if let known { listeners[index].use(known) }
+      if let cached = ofIstio[keys] {
+        // A cached nil means that no policy applies to these Gateways.
+        if let table = cached { listeners[index].use(table) }
         continue
       }
       let served = topology?.listeners(of: keys, on: listener.port, at: site(listener.localWorkload)) ?? []
       let sections = keys.enumerated().flatMap { position, key -> [ResponsePolicyTable.Section] in
+        // Each host name, with the name of its listener if that is the Gateway's own. An Istio server has no such name.
         var hosts = served.filter { $0.gateway == key }.map { ($0.spec.hostname ?? "*", $0.owner == key ? $0.spec.name : nil) }
         if case .gateway(let gateway)? = objects[key]?.stored.object.spec {
           hosts = gateway.servers.flatMap(\.hosts).map { (ServerHost($0, namespace: key.namespace).host, nil) }
@@ -39,9 +42,9 @@ struct ResponsePolicyCompiler {
             gateway: position, hosts: ServerNamePattern(host), policy: attachments.policy(of: key, listener: name))
         }
       }
-      let hasRoutes = !attachments.gatewaysOfRoutes.isDisjoint(with: keys + served.map(\.owner))
+      let hasRouteWithPolicy = !attachments.gatewaysOfRoutes.isDisjoint(with: keys + served.map(\.owner))
       let fallback = (keys.first { $0.kind == .gateway } ?? keys.first).flatMap { attachments.policy(of: $0) }
-      let isUsed = hasRoutes || sections.contains { $0.policy != nil }
+      let isUsed = hasRouteWithPolicy || sections.contains { $0.policy != nil }
       let guests: Set<String> = teams.filter { team in keys.contains { $0.namespace != team } }
       let table =
         isUsed ? ResponsePolicyTable(routes: attachments.routes, sections: sections, fallback: fallback, guests: guests) : nil

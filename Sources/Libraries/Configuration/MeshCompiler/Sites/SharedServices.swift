@@ -55,6 +55,9 @@ struct SharedServices {
   }
 
   /// Returns the updates of the catalog, with those that follow from them and from changed exports and imports.
+  ///
+  /// A shared service has a host for all sites, and one for each site. It also gets its local host name if it is imported from
+  /// a host site, or from a peer and that name is not cluster-local.
   mutating func extend(
     _ updates: [ServiceCatalog.Update], _ definitions: inout ServiceDefinitions, _ catalog: ServiceCatalog,
     _ settings: MeshSettings
@@ -63,20 +66,20 @@ struct SharedServices {
     if stale.isEmpty { return updates }
     var all: [ServiceID: Entry?] = Dictionary(uniqueKeysWithValues: updates.map { ($0.id, $0.entry) })
     for name in stale {
-      let own = name.id(in: settings.domain)
-      let shared = name.id(in: ExportedService.domain)
-      let found: Entry? = all[own] ?? catalog.index(of: own).map { catalog.entries[$0] }
-      let local: Entry? = [found, definitions.absent(own)].lazy.compactMap(\.self).first(where: \.isExportable)
+      let localID = name.id(in: settings.domain)
+      let allSitesID = name.id(in: ExportedService.domain)
+      let found: Entry? = all[localID] ?? catalog.index(of: localID).map { catalog.entries[$0] }
+      let local: Entry? = [found, definitions.absent(localID)].lazy.compactMap(\.self).first(where: \.isExportable)
       let sites: [ImportedService] = imported[name] ?? []
       // A local service whose workloads have all stopped may be known only by its allocated virtual IP.
-      let isOwn: Bool = local != nil || exported.contains(name) || definitions.allocated[own.host] != nil
-      let isOfGuests: Bool = !isOwn && sites.allSatisfy { $0.site.relation == .guest }
+      let existsHere: Bool = local != nil || exported.contains(name) || definitions.allocated[localID.host] != nil
+      let isOfGuests: Bool = !existsHere && sites.allSatisfy { $0.site.relation == .guest }
       let isShared: Bool = !sites.isEmpty || (local != nil && exported.contains(name))
-      let takesOwnName: Bool = sites.contains {
-        $0.site.relation == .host || ($0.site.relation == .peer && settings.clusterLocalHosts.spansSites(own.host))
+      let takesLocalName: Bool = sites.contains {
+        $0.site.relation == .host || ($0.site.relation == .peer && settings.clusterLocalHosts.spansSites(localID.host))
       }
-      definitions.derive(own, as: takesOwnName ? entry(own, name, nil, sites, isOfGuests, settings) : nil)
-      definitions.derive(shared, as: isShared ? entry(shared, name, local, sites, isOfGuests, settings) : nil)
+      definitions.derive(localID, as: takesLocalName ? entry(localID, name, nil, sites, isOfGuests, settings) : nil)
+      definitions.derive(allSitesID, as: isShared ? entry(allSitesID, name, local, sites, isOfGuests, settings) : nil)
       let entries: [Entry] = isShared ? partsOfSites(name, local, sites, settings) : []
       for id in parts[name] ?? [] where !entries.contains(where: { $0.id == id }) { definitions.derive(id, as: nil) }
       for part in entries { definitions.derive(part.id, as: part) }
@@ -87,6 +90,7 @@ struct SharedServices {
     return all.map { ($0.key, $0.value) }
   }
 
+  /// The entries of the per-site host names: this site's if it has the service, and one for each import.
   private func partsOfSites(_ name: Name, _ local: Entry?, _ sites: [ImportedService], _ settings: MeshSettings) -> [Entry] {
     let own: [Entry] =
       ownSite.flatMap { site in local.map { [entry(name.id(at: site), name, $0, [], false, settings, only: site)] } } ?? []

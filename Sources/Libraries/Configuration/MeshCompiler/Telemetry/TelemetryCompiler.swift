@@ -41,7 +41,7 @@ struct TelemetryCompiler: Sendable {
     for object in objects {
       guard case .telemetry(let policy) = object.stored.object.spec else { continue }
       let item = Item(source: object, policy: policy)
-      if policy.target.matchLabels?.isEmpty ?? true, policy.target.references.isEmpty {
+      if !policy.target.isChosen {
         if ofNamespace[item.namespace] == nil { ofNamespace[item.namespace] = item }
       } else {
         selecting[item.namespace, default: []].append(item)

@@ -46,9 +46,9 @@ struct TelemetryMerging {
     let entries = policies.flatMap(\.tracing)
     let mesh = defaults.tracer
     guard !entries.isEmpty || !defaults.tracing.isEmpty else { return mesh.byDefault.map { completed($0, nil, nil, nil) } }
-    let own = entries.filter { $0.mode.covers(side) }
+    let ofSide = entries.filter { $0.mode.covers(side) }
     // Returns the value from the last entry that sets it.
-    func last<Value>(_ value: (TelemetryPolicy.Tracing) -> Value?) -> Value? { own.reversed().lazy.compactMap(value).first }
+    func last<Value>(_ value: (TelemetryPolicy.Tracing) -> Value?) -> Value? { ofSide.reversed().lazy.compactMap(value).first }
     guard let name = last(\.providers.first) ?? defaults.tracing.first, case .tracer(let tracer)? = defaults.provider(name)
     else {
       return nil
@@ -60,6 +60,7 @@ struct TelemetryMerging {
     return policy
   }
 
+  /// Completes a provider's policy with the values from Telemetry objects, or else from the MeshConfig.
   private func completed(
     _ tracer: TracingPolicy, _ sampling: Double?, _ hasIstioTags: Bool?, _ tags: [Keyed<TelemetryPolicy.CustomTag>]?
   ) -> TracingPolicy {
@@ -67,7 +68,8 @@ struct TelemetryMerging {
     policy.samplingPercentage = sampling ?? defaults.tracer.samplingPercentage ?? tracer.samplingPercentage
     policy.hasIstioTags = hasIstioTags ?? defaults.tracer.hasIstioTags ?? true
     policy.tags = (tags ?? defaults.tracer.tags).map { TracingPolicy.Tag($0.key, TracingPolicy.Tag.Source($0.value)) }
-    if policy.urlBytesMax == TracingPolicy(receiver: nil).urlBytesMax {
+    let hasDefaultURLLimit: Bool = policy.urlBytesMax == TracingPolicy(receiver: nil).urlBytesMax
+    if hasDefaultURLLimit {
       policy.urlBytesMax = defaults.tracer.urlBytesMax ?? policy.urlBytesMax
     }
     return policy
@@ -75,7 +77,7 @@ struct TelemetryMerging {
 
   // MARK: Logs
 
-  /// Returns nil if the mesh's default logging applies.
+  /// Returns one log for each provider in force, as its last entry configures it. Nil if the mesh's default logging applies.
   private func logs(_ side: TelemetryPolicy.Mode) -> [RequestLog]? {
     let levels = policies.map(\.accessLogging).filter { !$0.isEmpty }
     if levels.isEmpty { return logsByDefault }
@@ -84,10 +86,11 @@ struct TelemetryMerging {
     for (entry, names) in entries where entry.mode.covers(side) {
       for name in names where inForce.contains(name) {
         let place = chosen.firstIndex { $0.name == name }
-        let earlier = place.map { chosen.remove(at: $0).filter } ?? nil
+        var earlierFilter: AttributeExpression?
+        if let place { earlierFilter = chosen.remove(at: place).filter }
         if entry.disabled == true { continue }
         // An entry that names its providers does not inherit the earlier filter.
-        let filter = entry.filter ?? (entry.providers.isEmpty ? earlier : nil)
+        let filter = entry.filter ?? (entry.providers.isEmpty ? earlierFilter : nil)
         chosen.insert((name, filter), at: place ?? chosen.endIndex)
       }
     }
