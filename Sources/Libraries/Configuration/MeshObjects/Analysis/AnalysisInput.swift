@@ -7,6 +7,7 @@ public struct AnalysisInput {
   public typealias CertificateCheck = ([UInt8]) -> String?
 
   private var byKind: [AnalyzedKind: [AnalyzedResource]] = [:]
+  /// Each resource's position in `byKind`, keyed by `kind namespace/name`.
   private var places: [String: Int] = [:]
   private var givenMeshConfig = DocumentTree(nil)
   /// The MeshConfig stored in the mesh's own ConfigMap.
@@ -137,15 +138,17 @@ public struct AnalysisInput {
     }
   }
 
+  /// Adds a Pod made from a pod template, with the canonical labels that Istio would give it.
   mutating func addPod(_ name: String, in namespace: String, _ template: YAMLNode, source: String) {
     let labels = DocumentTree(template)["metadata"]["labels"].textMap
     let canonical = CanonicalLabels(of: name, labels)
-    let texts: [(ArraySlice<String>, String)] = [
+    let fields: [(path: ArraySlice<String>, text: String)] = [
       (["apiVersion"], "v1"), (["kind"], "Pod"), (["metadata", "name"], name), (["metadata", "namespace"], namespace),
       (["metadata", "labels", CanonicalLabels.nameKey], canonical.name),
       (["metadata", "labels", CanonicalLabels.revisionKey], canonical.revision),
     ]
-    add(texts.reduce(template) { $0.putting(.text($1.1), at: $1.0) }, source: source, namespace: namespace)
+    let pod: YAMLNode = fields.reduce(template) { pod, field in pod.putting(.text(field.text), at: field.path) }
+    add(pod, source: source, namespace: namespace)
   }
 
   // MARK: Looking

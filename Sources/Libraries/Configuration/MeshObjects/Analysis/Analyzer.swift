@@ -58,13 +58,13 @@ extension [Finding] {
     // Treat these pairs of codes as duplicates, because one mistake can be reported under either.
     let alike = [Code.noVerificationAtPort: Code.noVerificationAtDestination, Code.negativeCondition: Code.referenceNotFound]
     func code(_ finding: Finding) -> String { alike[finding.code] ?? finding.code }
-    let said = Dictionary(grouping: known, by: \.label)
-    return filter { new in
-      !(said[new.label] ?? []).contains { old in
-        if code(old) == code(new) && old.path.description.hasPrefix(new.path.description) { return true }
-        return old.path.name == "host" && old.path.enclosing == new.path.enclosing
-      }
+    func repeats(_ new: Finding, _ old: Finding) -> Bool {
+      if code(old) == code(new) && old.path.description.hasPrefix(new.path.description) { return true }
+      // A finding about a `host` covers the fields beside it, such as the port and the subset.
+      return old.path.name == "host" && old.path.enclosing == new.path.enclosing
     }
+    let knownByObject = Dictionary(grouping: known, by: \.label)
+    return filter { new in !(knownByObject[new.label] ?? []).contains { old in repeats(new, old) } }
   }
 }
 

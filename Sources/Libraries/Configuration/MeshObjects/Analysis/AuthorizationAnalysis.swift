@@ -10,10 +10,11 @@ enum AuthorizationAnalysis {
       "authz.ExtensionProviderAnalyzer", "policies whose authorizer nobody knows, and providers without a service", providers),
   ]
 
+  /// Reports CUSTOM policies whose authorizer the MeshConfig lacks, and providers there whose service or port does not exist.
   @Sendable private static func providers(_ input: AnalysisInput, _ report: inout AnalysisReport) {
     let providers = input.meshConfig["extensionProviders"].items
-    let kinds = ["envoyExtAuthzHttp", "envoyExtAuthzGrpc"]
-    let known = providers.filter { provider in kinds.contains { provider[$0].exists } }.compactMap { $0["name"].text }
+    let authorizerKinds = ["envoyExtAuthzHttp", "envoyExtAuthzGrpc"]
+    let known = providers.filter { provider in authorizerKinds.contains { provider[$0].exists } }.compactMap { $0["name"].text }
     for policy in input.all("AuthorizationPolicy") where policy.spec["action"].text == "CUSTOM" {
       guard let name = policy.spec["provider"]["name"].text, !known.contains(name) else { continue }
       report.add(
@@ -23,8 +24,9 @@ enum AuthorizationAnalysis {
     guard let mesh = input.all("ConfigMap").first(where: { $0.label == MeshConfiguration.key.description }) else { return }
     let directory = input.directory
     for (index, provider) in providers.enumerated() {
-      for kind in kinds + ["opentelemetry", "zipkin", "envoyOtelAls", "envoyHttpAls", "envoyTcpAls"] {
+      for kind in authorizerKinds + ["opentelemetry", "zipkin", "envoyOtelAls", "envoyHttpAls", "envoyTcpAls"] {
         guard let service = provider[kind]["service"].text, let name = provider["name"].text else { continue }
+        // A service is written `namespace/host` or `host`. In the second form, the host's second label is its namespace.
         let parts = service.split(separator: "/", maxSplits: 1).map(String.init)
         let labels = (parts.last ?? "").split(separator: ".").map(String.init)
         let namespace = if parts.count == 2 { parts[0] } else if labels.count > 1 { labels[1] } else { input.rootNamespace }
@@ -38,7 +40,7 @@ enum AuthorizationAnalysis {
         report.add(
           Code.referenceNotFound, mesh,
           at: (.root / "data" / MeshConfiguration.dataKey / "extensionProviders")[index] / kind / field,
-          kinds.contains(kind)
+          authorizerKinds.contains(kind)
             ? "the authorizer '\(name)' cannot be asked, as there is \(missing): what policies with this provider match is denied"
             : "the provider '\(name)' is told nothing, as there is \(missing)")
       }

@@ -39,6 +39,7 @@ enum DestinationAnalysis {
     return hasSelector && !(tls["credentialName"].text ?? "").isEmpty ? nil : mode
   }
 
+  /// Reports DestinationRules whose host does not resolve, and subsets whose labels no workload of the host has.
   @Sendable private static func subsets(_ input: AnalysisInput, _ report: inout AnalysisReport) {
     let directory = input.directory
     let written = input.all("ServiceEntry").flatMap { $0.spec["endpoints"].items } + input.all("WorkloadEntry").map(\.spec)
@@ -104,8 +105,10 @@ enum DestinationAnalysis {
     }
   }
 
+  /// Reports ServiceEntries that give one host and port different protocols, as seen from some namespace.
   @Sendable private static func protocols(_ input: AnalysisInput, _ report: inout AnalysisReport) {
     struct Place: Hashable {
+      /// The namespace to which the entry is exported, or `*`.
       let scope: String
       let host: String
       let port: Int

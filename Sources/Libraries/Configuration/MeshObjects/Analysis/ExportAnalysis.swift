@@ -25,6 +25,7 @@ enum ExportAnalysis {
     }
   }
 
+  /// Reports VirtualServices that route an exported service to subsets, since callers of other sites do not follow them.
   private static func subsetRoutes(to exports: [AnalyzedResource], _ input: AnalysisInput, _ report: inout AnalysisReport) {
     let byHost: [String: AnalyzedResource] = Dictionary(exports.map { ("\($0.name).\($0.namespace).svc.\(input.domain)", $0) })
     { $1 }
@@ -46,12 +47,16 @@ enum ExportAnalysis {
   private static func mayApply(_ policy: AnalyzedResource, to export: AnalyzedResource, _ service: AnalyzedResource?) -> Bool {
     let targets: [DocumentTree] = policy.targets
     guard targets.isEmpty else { return targets.contains { $0["kind"].text == "Service" && $0["name"].text == export.name } }
-    let written: [String: String] = service?.spec["selector"].textMap ?? [:]
-    let labels: [String: String] = written.isEmpty ? ["app": export.name] : written
+    // Only the Service's selector is known of its workloads' labels. Without a selector, assume the usual `app` label.
+    let serviceSelector: [String: String] = service?.spec["selector"].textMap ?? [:]
+    let labels: [String: String] = serviceSelector.isEmpty ? ["app": export.name] : serviceSelector
     let selector: [String: String] = policy.spec["selector"]["matchLabels"].textMap
-    return selector["istio"] == labels["istio"] && selector.allSatisfy { (labels[$0.key] ?? $0.value) == $0.value }
+    let agreesOnGatewayLabel: Bool = selector["istio"] == labels["istio"]
+    let contradictsLabels: Bool = selector.contains { labels[$0.key] != nil && labels[$0.key] != $0.value }
+    return agreesOnGatewayLabel && !contradictsLabels
   }
 
+  /// Whether the rule admits callers by namespace or account, without limiting them to a trust domain or to addresses.
   private static func ignoresDomain(_ rule: DocumentTree) -> Bool {
     let keys: Set<String> = Set(rule["when"].items.filter { $0["values"].exists }.compactMap { $0["key"].text })
     guard keys.isDisjoint(with: ["source.principal", "source.trustDomain"]) else { return false }

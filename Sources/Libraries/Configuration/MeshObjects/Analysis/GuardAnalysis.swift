@@ -45,6 +45,7 @@ enum GuardAnalysis {
     }
   }
 
+  /// Builds the settings for the reference checks from the live mesh's facts, if there are any, and from the input's Pods.
   static func settings(of input: AnalysisInput) -> ReferenceRules.Settings {
     var settings = ReferenceRules.Settings(domain: input.domain, rootNamespace: input.rootNamespace)
     settings.isolatesTenants = input.isolatesTenants
@@ -58,9 +59,13 @@ enum GuardAnalysis {
       settings.gatewaySites = facts.sites ?? []
       settings.trustDomain = facts.trustDomain
     }
-    for pod in input.pods where input.guardFacts == nil || !pod.source.isEmpty {
+    for pod in input.pods {
+      // A Pod without a source file stands for a registered workload, which the live facts already list.
+      let isListedInFacts: Bool = input.guardFacts != nil && pod.source.isEmpty
+      if isListedInFacts { continue }
       var workload = ReferenceRules.Settings.Workload(namespace: pod.namespace, labels: pod.labels)
-      guard pod.labels["istio"] != nil else {
+      let isGateway: Bool = pod.labels["istio"] != nil
+      guard isGateway else {
         workloads.insert(workload)
         continue
       }

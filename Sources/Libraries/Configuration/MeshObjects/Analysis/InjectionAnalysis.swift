@@ -50,6 +50,7 @@ enum InjectionAnalysis {
     return values
   }
 
+  /// Reports namespaces with several injection labels or none, and Pods that lack a proxy although their namespace injects one.
   @Sendable private static func injection(_ input: AnalysisInput, _ report: inout AnalysisReport) {
     let values = values(input)
     var injected: Set<String> = []
@@ -87,6 +88,7 @@ enum InjectionAnalysis {
 
   // MARK: Images
 
+  /// Reports namespaces with Pods whose proxy image is not the one that their revision's injector would use.
   @Sendable private static func images(_ input: AnalysisInput, _ report: inout AnalysisReport) {
     let images = values(input).mapValues { values -> String in
       let global = values["global"]

@@ -53,11 +53,15 @@ enum PatchAnalysis {
   @Sendable private static func matches(_ input: AnalysisInput, _ report: inout AnalysisReport) {
     let servers = input.all(.istioGateway).flatMap { $0.spec["servers"].items }
     let listeners = (input.all(.kubernetesGateway) + input.all("ListenerSet")).flatMap { $0.spec["listeners"].items }
-    let written = Set((servers + listeners).compactMap { $0["port"]["number"].number ?? $0["port"].number })
-    let forwarded = input.all("Service").flatMap { $0.spec["ports"].items }.filter { written.contains($0["port"].number ?? 0) }
-    let ports = written.union(forwarded.compactMap { $0["targetPort"].number })
+    let gatewayPorts = Set((servers + listeners).compactMap { $0["port"]["number"].number ?? $0["port"].number })
+    // A gateway listens on the target port if its Service translates the port that the Gateway names.
+    let forwarded = input.all("Service").flatMap { $0.spec["ports"].items }.filter {
+      gatewayPorts.contains($0["port"].number ?? 0)
+    }
+    let ports = gatewayPorts.union(forwarded.compactMap { $0["targetPort"].number })
     let services = input.all("VirtualService")
     let hosts = Set(services.flatMap { $0.spec["hosts"].texts } + servers.flatMap { $0["hosts"].texts.map(withoutNamespace) })
+    // Istio names a route after its rule, or `rule.match` if the match has a name too.
     let routes = Set(
       services.flatMap { $0.spec["http"].items }.flatMap { rule in
         let name = rule["name"].text ?? "default"
@@ -105,15 +109,14 @@ private struct KnownParts {
     directory = input.directory
   }
 
+  /// One sentence for each filter, extension, rate limiter or authorizer that the patch needs and that no object defines.
   func problems(of written: PatchAnalysis.Written) -> [String] {
     let patch = written.patch
     let resolved = definitions.effects(of: written.placed)
     guard !patch.effects.isEmpty else { return [] }
     var found = patch.effects.all.compactMap { $0 as? FilterOverride }.compactMap(problem)
     let name = "'\(patch.name.prefix(120))'"
-    if let neighbour = patch.placement?.neighbour, !IstioFilters.has(neighbour), !neighbour.hasPrefix("extensions.istio.io/"),
-      inserted[neighbour]?.contains(where: { $0.patch != patch }) != true
-    {
+    if let neighbour = patch.placement?.neighbour, !hasFilter(neighbour, besides: patch) {
       let outcome = patch.effects.mayGuard ? "may restrict access, so it is inserted before the router" : "is not inserted"
       found.append("neither Istio nor an EnvoyFilter has the filter '\(neighbour.prefix(120))': \(name) \(outcome)")
     }
@@ -130,6 +133,12 @@ private struct KnownParts {
       found.append("no Service or ServiceEntry has the authorizer's host '\(host.prefix(120))': requests are refused")
     }
     return found
+  }
+
+  /// Whether Istio, one of its extensions or another patch provides a filter of this name.
+  private func hasFilter(_ name: String, besides patch: EnvoyFilter.Patch) -> Bool {
+    if IstioFilters.has(name) || name.hasPrefix("extensions.istio.io/") { return true }
+    return (inserted[name] ?? []).contains { $0.patch != patch }
   }
 
   private func problem(of override: FilterOverride) -> String? {

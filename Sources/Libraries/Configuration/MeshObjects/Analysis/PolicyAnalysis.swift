@@ -219,6 +219,8 @@ enum PolicyAnalysis {
 
   // MARK: EnvoyFilter and networks
 
+  /// Reports operations that do not do what they seem to on their `applyTo`, and patches without a priority whose place depends
+  /// on other filters.
   @Sendable private static func patches(_ input: AnalysisInput, _ report: inout AnalysisReport) {
     /// The names defined by version-specific patches, across all objects.
     var versioned: Set<String> = []

@@ -19,7 +19,8 @@ enum ReferenceAnalysis {
     Analyzer("mesh.References", "all else that apply warns of between objects", .rest) { input, report in
       rules(for: Set(ObjectKind.allCases), input, &report) { problem in
         if problem.code == Finding.Code.foreignHost { return .error }
-        guard input.guardFacts == nil else { return min(problem.severity, .warning) }
+        let seesLiveMesh: Bool = input.guardFacts != nil
+        if seesLiveMesh { return min(problem.severity, .warning) }
         // An object that is missing from the files may still exist in the cluster.
         if problem.isOfDestination || problem.path.name == "selector" { return nil }
         let mayExistInCluster: Bool = problem.code == Finding.Code.referenceNotFound && problem.path.name != "sectionName"
@@ -62,7 +63,9 @@ enum ReferenceAnalysis {
 
   /// VirtualServices are read as raw documents, since Istio's analyzers also check invalid ones.
   private static func problems(ofVirtualServicesIn input: AnalysisInput) -> [(AnalyzedResource, UnresolvedReference)] {
-    guard input.storedDirectory == nil else { return [] }
+    // `apply` checks the routes itself.
+    let isForApply: Bool = input.storedDirectory != nil
+    if isForApply { return [] }
     let resolver = ReferenceResolver(input.index, GuardAnalysis.settings(of: input), directory: input.directory)
     return input.all("VirtualService").flatMap { service in
       let key = ObjectKey(kind: .virtualService, namespace: service.namespace, name: service.name)

@@ -39,6 +39,7 @@ enum ServiceAnalysis {
       if deployment.labels["gateway.istio.io/managed"] == "istio.io-mesh-controller" { continue }
       guard isInMesh(deployment, input) else { continue }
       let labels = deployment.spec["template"]["metadata"]["labels"].textMap
+      // The Services' names, by port number and protocol, and by target port and port number.
       var protocols: [Int: [String: [String]]] = [:]
       var targets: [String: [Int: String]] = [:]
       for service in input.services(selecting: labels, in: deployment.namespace) {

@@ -89,8 +89,10 @@ enum VirtualServiceAnalysis {
 
   // MARK: Hosts of the mesh
 
+  /// Reports VirtualServices that route the same host in the mesh, as seen from some namespace.
   @Sendable private static func meshHosts(_ input: AnalysisInput, _ report: inout AnalysisReport) {
     struct Place: Hashable {
+      /// The namespace to which the VirtualService is exported, or `*`.
       let scope: String
       let host: String
     }
@@ -118,6 +120,7 @@ enum VirtualServiceAnalysis {
     for place in order {
       var services = owners[place] ?? []
       if place.scope != "*" {
+        // The namespace also sees the VirtualServices for overlapping hosts that are exported everywhere.
         let candidates = place.host.hasPrefix("*") ? exported : [Place(scope: "*", host: place.host)] + wildcards
         for other in candidates where HostName.overlap(other.host, place.host) {
           services += owners[other] ?? []

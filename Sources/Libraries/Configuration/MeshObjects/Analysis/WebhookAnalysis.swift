@@ -25,6 +25,8 @@ enum WebhookAnalysis {
     var name: String { "\(configuration.fullName)/\(tree["name"].text ?? "")" }
   }
 
+  /// Reports Istio's injection webhooks that match the same Pod, by trying each combination of the injection labels of a
+  /// namespace and a Pod. Also reports webhooks whose Service is missing.
   @Sendable private static func webhooks(_ input: AnalysisInput, _ report: inout AnalysisReport) {
     var revisions: Set<String> = []
     var hooks: [Hook] = []

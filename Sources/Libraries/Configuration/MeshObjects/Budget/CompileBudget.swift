@@ -13,12 +13,14 @@ package struct CompileBudget: Sendable {
   private let domain: String
   private(set) var limit = BudgetLimits.mebibytes << 20
   private var footprints: [ObjectKey: Footprint] = [:]
+  /// The total size of each part that objects embed, and the objects that embed it.
   private var provided: [Footprint.Part: Footprint.Size] = [:]
   private var includers: [Footprint.Part: Set<ObjectKey>] = [:]
   /// Changes since the last `settle`; nil: the object is gone.
   private var pending: [ObjectKey: Footprint?] = [:]
 
   private var products = ProductTable()
+  /// The sum of the admitted objects' own costs, without the products.
   private var own = 0
   /// Objects that do not fit, each with the bytes that it would take. Valid after `settle`.
   package private(set) var leftOut: [ObjectKey: Int] = [:]
@@ -48,8 +50,9 @@ package struct CompileBudget: Sendable {
     }
     for part in parts { affected.formUnion(includers[part] ?? []) }
 
+    // While everything fits, refund the affected objects and charge them anew. Otherwise `admitSmallestFirst` starts from zero.
     var fits = leftOut.isEmpty
-    for key in affected where fits { charge(key, sign: -1) }
+    if fits { for key in affected { charge(key, sign: -1) } }
     for (key, new) in pending {
       index(key, sign: -1)
       footprints[key] = new
@@ -68,6 +71,7 @@ package struct CompileBudget: Sendable {
     let changed = Set(pending.keys)
     settle()
     defer {
+      // Undo the trial. The old footprints take effect with the next `settle`.
       for (object, old) in zip(objects, before.footprints) { pending[object.key] = .some(old) }
       limit = before.limit
     }
@@ -102,6 +106,7 @@ package struct CompileBudget: Sendable {
 
   // MARK: Counting
 
+  /// Enters an object into `provided` and `includers` if `sign` is 1, and takes it out if `sign` is -1.
   private mutating func index(_ key: ObjectKey, sign: Int) {
     guard let draft = footprints[key]?.draft else { return }
     for (part, size) in draft.provided {
@@ -115,6 +120,7 @@ package struct CompileBudget: Sendable {
     }
   }
 
+  /// An object's `unit`, plus the smallest part of each of its inclusions.
   private func unit(of draft: Footprint.Draft) -> Int {
     draft.inclusions.reduce(draft.unit) { sum, inclusion in
       let sizes = inclusion.parts.lazy.map { provided[$0] ?? Footprint.Size() }
@@ -123,6 +129,7 @@ package struct CompileBudget: Sendable {
     }
   }
 
+  /// Adds an object's costs to the totals if `sign` is 1, and refunds them if `sign` is -1.
   private mutating func charge(_ key: ObjectKey, sign: Int) {
     guard let draft = footprints[key]?.draft else { return }
     let unit = unit(of: draft)
@@ -152,6 +159,7 @@ package struct CompileBudget: Sendable {
       room -= sizes[key] ?? 0
       return room >= 0
     }.compactMap { key in footprints[key].map { (key: key, draft: $0.draft, unit: unit(of: $0.draft)) } }
+    // An object's full size includes its products, so sum all counts first, and then multiply each size by its count.
     var counts = ProductTable()
     for (_, draft, unit) in candidates {
       for term in draft.terms where term.factor == .count { counts.add(term, amount: term.amount.value(unit: unit)) }

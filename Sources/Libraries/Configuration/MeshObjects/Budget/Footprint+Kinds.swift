@@ -72,6 +72,7 @@ extension Footprint.Draft {
     if key.kind.traits.uses.contains(.certificates) { addOrders(of: object) }
   }
 
+  /// `count` and `size` each add a fixed amount to that factor of a product.
   mutating func count(_ kind: Footprint.Product.Kind, in scope: String = "", _ count: Int, group: String? = nil) {
     if count > 0 { terms.append(Term(kind: kind, factor: .count, scopes: [scope], group: group, amount: Amount(fixed: count))) }
   }
@@ -157,6 +158,7 @@ extension Footprint.Draft {
 
   // MARK: Policies
 
+  /// Charges for a policy's values. Principals and trust domains are compiled once more for each alias of the trust domain.
   private mutating func add(_ policy: AuthorizationPolicy, _ key: ObjectKey) {
     let sources = policy.rules.flatMap(\.from)
     let conditions = policy.rules.flatMap(\.when)
@@ -183,7 +185,8 @@ extension Footprint.Draft {
 
   private mutating func add(_ map: ConfigMap, _ object: MeshObject) {
     guard object.key != MeshConfiguration.key else {
-      return count(.principals, MeshConfiguration.of(object)?.trustDomainAliases.count ?? 0)
+      count(.principals, MeshConfiguration.of(object)?.trustDomainAliases.count ?? 0)
+      return
     }
     own.fixed = RateLimitConfiguration.compiledBytes(of: map)
     addAuthorities(bytes: map.data["ca.crt"]?.utf8.count ?? 0, object.key)

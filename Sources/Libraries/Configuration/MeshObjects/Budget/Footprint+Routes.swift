@@ -6,9 +6,12 @@ extension Footprint.Draft {
   mutating func add(_ service: VirtualService, _ key: ObjectKey, _ domain: String) {
     let connections = service.tls.sum(\.compiledBytes) + service.tcp.sum(\.compiledBytes)
     unit = service.http.sum(\.compiledBytes) + connections
-    guard !service.hosts.isEmpty else {
+    let isDelegate: Bool = service.hosts.isEmpty
+    if isDelegate {
+      // A delegate's routes are charged to the VirtualServices that include them.
       let size = Footprint.Size(bytes: unit, items: service.http.sum { max(1, $0.match.count) })
-      return provided = [(.delegate(namespace: key.namespace, name: key.name), size)]
+      provided = [(.delegate(namespace: key.namespace, name: key.name), size)]
+      return
     }
     inclusions = service.http.compactMap { route in
       guard let delegate = route.delegate else { return nil }
@@ -25,7 +28,8 @@ extension Footprint.Draft {
     }
     guard gateways.contains(GatewayName.mesh) else { return }
     own.units = hosts.sum { Self.unseenServices($0, domain) }
-    own.fixed = saturatingProduct(Set(service.tls.flatMap(\.match).compactMap(\.conditions.port)).count, connections)
+    let tlsPorts: Int = Set(service.tls.flatMap(\.match).compactMap(\.conditions.port)).count
+    own.fixed = saturatingProduct(tlsPorts, connections)
     terms.append(
       Term(kind: .routes, factor: .size, names: hosts.map(Footprint.name), group: key.namespace, amount: Amount(units: 1)))
     let asksClient = service.http.contains { route in
@@ -58,6 +62,8 @@ extension Footprint.Draft {
       ))
   }
 
+  /// Charges `amount` for each server in `scopes` that covers one of the hosts. The routes of a wildcard also cost `perHost`
+  /// for each host under it in `wildcardScopes`.
   private mutating func addRoutes(
     for hosts: [String], at scopes: [String], _ amount: Amount, underWildcards perHost: Amount, at wildcardScopes: [String]
   ) {

@@ -120,6 +120,7 @@ final class Footprint: Sendable {
   /// Returns the budget key for a host. Wildcards are normalised to the form that `wildcard(above:)` returns.
   static func name(_ host: String) -> String {
     guard host.utf8.first == ASCII.asterisk else { return host }
+    // Replacing the asterisk by a letter gives a host that lies directly under the wildcard.
     return wildcard(above: "x" + host.dropFirst()) ?? host
   }
 }

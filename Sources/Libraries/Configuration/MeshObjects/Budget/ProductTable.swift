@@ -11,7 +11,10 @@ struct ProductTable: Sendable {
     var value: Int { ungrouped + max(first.amount, largestOther) }
 
     mutating func add(_ amount: Int, to group: String?) {
-      guard let group else { return ungrouped += amount }
+      guard let group else {
+        ungrouped += amount
+        return
+      }
       let fitsInline: Bool = first.group == group || first.amount == 0
       if others[group] == nil, fitsInline {
         first = (group, first.amount + amount)
@@ -55,6 +58,8 @@ struct ProductTable: Sendable {
     return count
   }
 
+  /// Calls `body` for each scope and name of the term. With `isForWildcardsAbove`, all wildcards above a name replace that
+  /// name.
   private static func forEachProduct(of term: Footprint.Term, _ body: (Footprint.Product) -> Void) {
     for name in term.names {
       var next = term.isForWildcardsAbove ? Footprint.wildcard(above: name) : name

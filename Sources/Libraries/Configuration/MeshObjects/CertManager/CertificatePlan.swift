@@ -46,6 +46,9 @@ public struct CertificatePlan: Sendable {
   /// The Secrets that Gateway API listeners need before they can be served.
   public private(set) var listenerSecrets: Set<ObjectKey> = []
 
+  /// Collects the issuers and certificates of the objects that the mesh serves. Each Secret gets one certificate: a Certificate
+  /// object wins over an annotation, and an older object over a newer one. Certificates beyond the cluster's limit get an
+  /// obstacle.
   public init(_ objects: [StoredObject] = [], teams: Set<String> = []) {
     let byKey = Dictionary(objects.map { ($0.key, $0.object) }) { first, _ in first }
     let served = objects.sorted(by: StoredObject.isOlder).map(\.object).filter { object in
@@ -56,6 +59,7 @@ public struct CertificatePlan: Sendable {
       if case .issuer(let spec) = object.spec { issuers[object.key] = Issuer(key: object.key, spec: spec) }
       addPorts(of: object, team: teams.contains(object.key.namespace) ? object.key.namespace : nil)
     }
+    // For each Secret, the certificate that is ordered for it.
     var owners: [ObjectKey: ObjectKey] = [:]
     for object in served.filter({ $0.key.kind == .certificate }) + served.filter({ $0.key.kind != .certificate }) {
       for spec in object.askedCertificates {

@@ -74,7 +74,8 @@ extension CertManager.Solver: FieldDecodable {
     // Every gateway answers challenges itself, so the solver's pods, routes and classes are not needed.
     let isByGateway = fields.object("http01") { $0.ignore("ingress", "gatewayHTTPRoute") } != nil
     let dns: CertManager.DNS? = fields.object("dns01")
-    if isByGateway == (dns != nil), !fields.report.hasErrors { fields.error("", "write either http01 or dns01") }
+    let hasExactlyOneMethod: Bool = isByGateway != (dns != nil)
+    if !hasExactlyOneMethod, !fields.report.hasErrors { fields.error("", "write either http01 or dns01") }
     method = dns.map { .dns($0) } ?? .gateway
     fields.keepUnread()
   }
@@ -154,6 +155,7 @@ extension CertManager.DynamicUpdate: FieldDecodable {
 }
 
 extension CertManager.NameServer {
+  /// Parses `HOST` or `HOST:PORT`, by way of a URL. The port defaults to 53.
   init?(parsing text: String) {
     if AddressForm.isAddress(text) {
       self.init(host: text)

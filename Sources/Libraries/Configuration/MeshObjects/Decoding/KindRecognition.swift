@@ -69,25 +69,28 @@ enum KindRecognition: Hashable {
 
   /// Suggests the kind that was probably meant, or returns nil if the document seems unrelated to the mesh.
   private static func hint(for kind: String, of group: String) -> String? {
-    let others = foreignKinds[group]
-    if others?.contains(kind) == true { return nil }
+    let foreignOfGroup = foreignKinds[group]
+    if foreignOfGroup?.contains(kind) == true { return nil }
     let written = kind.lowercased()
+    // The supported kinds that may be meant: those of the same name in any group, or else those of a similar name.
     let namesakes = ObjectKind.allCases.filter { $0.documentKind.lowercased() == written }
     let meant = namesakes.isEmpty ? ObjectKind.allCases.filter { isMisspelling(written, of: $0) } : namesakes
-    func elsewhere(_ kinds: [ObjectKind]) -> String? {
+    func suggestingAPIVersion(of kinds: [ObjectKind]) -> String? {
       guard let first = kinds.first else { return nil }
       let versions = kinds.filter { $0.documentKind == first.documentKind }.map(\.apiVersion).joined(separator: " or ")
       return "did you mean \(namesakes.isEmpty ? "'\(first.documentKind)' with " : "")apiVersion: \(versions)?"
     }
-    guard others != nil || ObjectKind.allCases.contains(where: { $0.group == group }) else {
+    let isKnownGroup: Bool = foreignOfGroup != nil || ObjectKind.allCases.contains { $0.group == group }
+    guard isKnownGroup else {
       // Third-party API groups may have kinds with the same names as ours, so require a similar group name.
-      let near = Spelling.nearest(to: group, among: meant.map(\.group).filter { !$0.isEmpty })
-      return elsewhere(meant.filter { $0.group == near || $0.group.hasSuffix(".\(group)") })
+      let nearGroup = Spelling.nearest(to: group, among: meant.map(\.group).filter { !$0.isEmpty })
+      return suggestingAPIVersion(of: meant.filter { $0.group == nearGroup || $0.group.hasSuffix(".\(group)") })
     }
-    if let own = meant.first(where: { $0.group == group }) { return "did you mean '\(own.documentKind)'?" }
-    let own = ObjectKind.allCases.filter { $0.group == group }.map(\.documentKind)
-    let near = namesakes.isEmpty ? Spelling.nearest(to: kind, among: own + (others ?? [])) : nil
-    return near.map { "did you mean '\($0)'?" } ?? elsewhere(meant)
+    // A kind of the written group is a likelier guess than one of another group.
+    if let inGroup = meant.first(where: { $0.group == group }) { return "did you mean '\(inGroup.documentKind)'?" }
+    let supportedOfGroup = ObjectKind.allCases.filter { $0.group == group }.map(\.documentKind)
+    let nearKind = namesakes.isEmpty ? Spelling.nearest(to: kind, among: supportedOfGroup + (foreignOfGroup ?? [])) : nil
+    return nearKind.map { "did you mean '\($0)'?" } ?? suggestingAPIVersion(of: meant)
   }
 
   private static func isMisspelling(_ written: String, of kind: ObjectKind) -> Bool {

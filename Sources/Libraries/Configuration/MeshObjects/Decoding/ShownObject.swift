@@ -55,6 +55,7 @@ public struct ShownObject {
   /// YAML that can be applied again, with the status that the mesh gives the object.
   public func yaml(status: YAMLNode?) -> String { String(decoding: Self.yaml(canonical, status: status), as: UTF8.self) }
 
+  /// Converts canonical JSON to YAML, without the metadata that the mesh stamps on it, and with `status` as the last field.
   private static func yaml(_ canonical: [UInt8], status: YAMLNode?) -> [UInt8] {
     var reader = JSONReader(canonical, depthMax: ConfigLimits.depthMax)
     var writer = YAMLWriter()

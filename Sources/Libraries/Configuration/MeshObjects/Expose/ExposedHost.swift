@@ -71,6 +71,8 @@ public struct ExposedHost: Encodable, Sendable {
     return addresses().filter { !known.names(containing: $0).isEmpty }
   }
 
+  /// Reads a host from its Gateway and the objects that are named after it. Nil for any other object.
+  ///
   /// - Parameter entries: the endpoint address of each ServiceEntry that `expose` created, keyed by the entry's host.
   private init?(_ gateway: MeshObject, _ objects: [ObjectKey: MeshObject], _ entries: [String: String]) {
     let key = gateway.key
@@ -96,17 +98,19 @@ public struct ExposedHost: Encodable, Sendable {
     namespace = key.namespace
     self.isIstio = isIstio
     isClosed = listeners.contains { $0.name == HostListener.closedName }
-    let shared = DocumentTree(gateway.tree.nodes(at: ["spec", "listeners", "tls", "certificateRefs", "namespace"]).first).text
-    let isOwn = objects[ObjectKey(kind: .certificate, namespace: key.namespace, name: key.name)] != nil
-    let usesSharedCertificate = !isOwn && shared == GatewayDefinition.defaultNamespace
+    let secretNamespace: String? =
+      DocumentTree(gateway.tree.nodes(at: ["spec", "listeners", "tls", "certificateRefs", "namespace"]).first).text
+    let hasOwnCertificate = objects[ObjectKey(kind: .certificate, namespace: key.namespace, name: key.name)] != nil
+    let usesSharedCertificate = !hasOwnCertificate && secretNamespace == GatewayDefinition.defaultNamespace
     certificateNamespace = isIstio || usesSharedCertificate ? GatewayDefinition.defaultNamespace : key.namespace
     httpPort = port("http")
     httpsPort = port("https")
     addresses = gateway.tree.nodes(at: ["spec", "addresses", "value"]).compactMap { DocumentTree($0).text }
-    routes = Dictionary(grouping: rules, by: ExposedRoute.path).sorted { ($0.key ?? "") < ($1.key ?? "") }.map { path, own in
+    let rulesByPath = Dictionary(grouping: rules, by: ExposedRoute.path).sorted { ($0.key ?? "") < ($1.key ?? "") }
+    routes = rulesByPath.map { path, ofPath in
       Route(
-        path: path, targets: own.flatMap(ExposedRoute.backends).map(target).removingRepeats(),
-        redirect: own.compactMap(ExposedRoute.redirectHost).first)
+        path: path, targets: ofPath.flatMap(ExposedRoute.backends).map(target).removingRepeats(),
+        redirect: ofPath.compactMap(ExposedRoute.redirectHost).first)
     }
     let ofPolicies: [String] = HostPolicy.allCases.flatMap { policy in
       objects[policy.key(at: key)].map { policy.words(for: $0.tree) } ?? []

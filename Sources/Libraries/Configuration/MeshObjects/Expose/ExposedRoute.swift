@@ -105,35 +105,38 @@ struct ExposedRoute {
     return route.putting(.list(rules.map(withOptions)), at: ["spec", "rules"])
   }
 
+  /// Applies a run with `--path`: changes the backend of that path's rule, or inserts a rule for the path.
   private func withPath(_ stored: [YAMLNode]) throws(Obstacle) -> [YAMLNode] {
     var rules: [YAMLNode] = stored
     if let index = rules.firstIndex(where: { Self.path(of: $0) == exposure.path }) {
       rules[index] = try replacingBackend(in: [rules[index]], general: [rules[index]])[0]
       return rules
     }
-    let own: String = exposure.path ?? ""
+    let newPath: String = exposure.path ?? ""
     // Rules are ordered longest path first, so the first match is the rule that currently serves this path.
-    let next: Int? = rules.firstIndex { rule in
-      rule["matches"] == nil || Self.path(of: rule).map { own.hasPrefix($0 + "/") } == true
+    let serving: Int? = rules.firstIndex { rule in
+      rule["matches"] == nil || Self.path(of: rule).map { newPath.hasPrefix($0 + "/") } == true
     }
-    let former: YAMLNode? = next.map { rules[$0] } ?? rules.first { Self.path(of: $0) != nil }
-    rules.insert(rule(like: former), at: next ?? rules.count)
+    let model: YAMLNode? = serving.map { rules[$0] } ?? rules.first { Self.path(of: $0) != nil }
+    rules.insert(rule(like: model), at: serving ?? rules.count)
     return rules
   }
 
+  /// Applies a run without `--path`, which concerns only the rules that `--path` did not create. It adds a catch-all rule,
+  /// replaces one if either the old or the new target is a redirect, and otherwise changes the backend.
   private func withTarget(_ stored: [YAMLNode]) throws(Obstacle) -> [YAMLNode] {
     var rules: [YAMLNode] = stored
-    let own: [Int] = rules.indices.filter { Self.path(of: rules[$0]) == nil }
-    let general: [Int] = own.filter { rules[$0]["matches"] == nil }
-    if own.isEmpty || (general.isEmpty && exposure.kind == .redirect) {
+    let withoutPath: [Int] = rules.indices.filter { Self.path(of: rules[$0]) == nil }
+    let catchAll: [Int] = withoutPath.filter { rules[$0]["matches"] == nil }
+    if withoutPath.isEmpty || (catchAll.isEmpty && exposure.kind == .redirect) {
       return rules + [rule(like: rules.first { Self.path(of: $0) != nil })]
     }
-    if let first = general.first, exposure.kind == .redirect || Self.redirectHost(of: rules[first]) != nil {
+    if let first = catchAll.first, exposure.kind == .redirect || Self.redirectHost(of: rules[first]) != nil {
       rules[first] = rule(like: rules[first])
       return rules
     }
-    let changed: [YAMLNode] = try replacingBackend(in: own.map { rules[$0] }, general: general.map { rules[$0] })
-    for (index, rule) in zip(own, changed) { rules[index] = rule }
+    let changed: [YAMLNode] = try replacingBackend(in: withoutPath.map { rules[$0] }, general: catchAll.map { rules[$0] })
+    for (index, rule) in zip(withoutPath, changed) { rules[index] = rule }
     return rules
   }
 
@@ -199,7 +202,8 @@ struct ExposedRoute {
     let index: Int = filters.firstIndex { DocumentTree($0)["type"].text == type } ?? filters.count
     if index == filters.count { filters.append(.map([("type", .text(type))])) }
     filters[index] = filters[index].putting(change(filters[index].nodes(at: path)), at: path)
-    if DocumentTree(filters[index]).entries.count == 1 { filters.remove(at: index) }
+    let hasOnlyItsType: Bool = DocumentTree(filters[index]).entries.count == 1
+    if hasOnlyItsType { filters.remove(at: index) }
     return rule.putting(.list(filters), at: ["filters"])
   }
 }

@@ -33,6 +33,7 @@ public struct ExposureChange: Sendable {
 
   // MARK: Steps
 
+  /// Notes that the run is about this host, and which of the host's policies its options ask to change.
   mutating func concern(_ host: String, _ given: HostOptions) {
     let name = Exposure.name(of: host)
     options["\(namespace)/\(name)"] = given
@@ -47,6 +48,8 @@ public struct ExposureChange: Sendable {
   /// Returns the object only if `expose` created it.
   func own(_ key: ObjectKey) -> MeshObject? { objects[key].flatMap { Exposure.hasWritten($0) ? $0 : nil } }
 
+  /// Plans to write `fresh`, or what `update` makes of the stored object if there is one. An object that `expose` did not
+  /// create causes a refusal.
   mutating func write(
     _ fresh: Exposure.Document, updating update: ((MeshObject) throws(ExposureUpdate.Obstacle) -> YAMLNode)? = nil
   ) {
@@ -76,6 +79,7 @@ public struct ExposureChange: Sendable {
     return host.keys.filter { own($0) != nil && !shared.contains($0) }
   }
 
+  /// Plans a host's migration from Istio's objects to the Gateway API. Manual edits that cannot be carried over cause refusals.
   mutating func move(_ host: ExposedHost) -> IstioHostMove {
     let move = IstioHostMove(host, among: objects)
     refusals += move.obstacles.removingRepeats().map {
@@ -125,13 +129,14 @@ public struct ExposureChange: Sendable {
       refusals.append("these host names have too many routes and policies to tell who would gain access")
     }
     for gain in comparison.gains {
-      let given = gain.gateways.compactMap { options[$0] }.first
+      // Nil if the gain is at none of the Gateways that this run is about.
+      let givenOptions = gain.gateways.compactMap { options[$0] }.first
       // A host that is split off from a wildcard need not keep the wildcard's settings, except access controls.
-      let losses = gain.losses.filter { $0.keepsClientsOut || given != nil }
+      let losses = gain.losses.filter { $0.keepsClientsOut || givenOptions != nil }
       let unasked = losses.filter { loss in
-        if loss.kind == .removal(header: "authorization"), given?.removed.contains(.passwords) == true { return false }
+        if loss.kind == .removal(header: "authorization"), givenOptions?.removed.contains(.passwords) == true { return false }
         // A login that the user requests for a new host may replace the login of the wildcard that covered it.
-        if loss.kind == .login, given == nil, gain.login.map(asked.contains) == true { return false }
+        if loss.kind == .login, givenOptions == nil, gain.login.map(asked.contains) == true { return false }
         return !asked.contains(loss.owner) && !teams.contains(loss.namespace)
       }
       if !unasked.isEmpty {
@@ -162,6 +167,7 @@ public struct ExposureChange: Sendable {
     remarks = (remarks + comparison.unguardedNames).removingRepeats()
   }
 
+  /// Whether a route, given by its key's description, is bound to the Gateway of one of this run's hosts.
   private func isAttachedToHost(_ route: String) -> Bool {
     guard let object = objects.first(where: { $0.key.description == route })?.value else { return false }
     let parents = GatewayAPI.Topology.route(StoredObject(object, created: 0))?.common.parents ?? []
@@ -172,20 +178,26 @@ public struct ExposureChange: Sendable {
     return names.contains { options[$0] != nil }
   }
 
+  /// Reports if another Gateway gets a host's requests after the change. `holders` are all of the same host.
   private mutating func judgeHolders(_ holders: [GatewayComparison.Holder]) {
     guard let host = holders.first?.host else { return }
     let name = Exposure.name(of: host)
-    let own = "\(namespace)/\(name)"
+    let ownGateway = "\(namespace)/\(name)"
     guard written.contains(where: { $0.key.kind == .httpRoute && $0.key.name == name }) else { return }
     let gateway = ObjectKey(kind: .kubernetesGateway, namespace: namespace, name: name)
-    if holders.contains(where: { $0.after == own }) {
-      guard objects[gateway].map(HostListener.all)?.contains(where: { $0.protocol == "HTTP" }) == true,
-        !holders.contains(where: { !$0.isSecure && $0.after.map(isAttachedToHost) == true })
-      else { return }
-      return remarks.append(
-        "http://\(host) does not redirect to HTTPS, because another Gateway has that name or port; see: mesh-node analyze")
+    let isServedByOwnGateway: Bool = holders.contains { $0.after == ownGateway }
+    if isServedByOwnGateway {
+      let hasHTTPListener: Bool = (objects[gateway].map(HostListener.all) ?? []).contains { $0.protocol == "HTTP" }
+      guard hasHTTPListener else { return }
+      let servesOwnHTTPRoute: Bool = holders.contains { !$0.isSecure && $0.after.map(isAttachedToHost) == true }
+      if !servesOwnHTTPRoute {
+        remarks.append(
+          "http://\(host) does not redirect to HTTPS, because another Gateway has that name or port; see: mesh-node analyze")
+      }
+      return
     }
-    if !obsolete.isEmpty, holders.contains(where: { $0.before == own }) {
+    let isMigrating: Bool = !obsolete.isEmpty
+    if isMigrating, holders.contains(where: { $0.before == ownGateway }) {
       refusals.append(
         "\(host) would not be served after its move to the Gateway API, because another Gateway has its name or port")
     } else if let rival = holders.first(where: { $0.isSecure && $0.after != nil && !$0.fallsToWildcard })?.after {

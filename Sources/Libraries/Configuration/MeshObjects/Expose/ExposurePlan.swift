@@ -30,22 +30,23 @@ public struct ExposurePlan: Sendable {
     change.dropUnusedEntries()
   }
 
+  /// Plans one host's Certificate, Gateway, routes and policies. A host that still has Istio's objects is migrated first.
   private mutating func add(_ host: String, _ exposure: Exposure, over present: ExposedHost?, retrying attempt: Int64?) {
     change.concern(host, exposure.options)
     let fresh = exposure.objects(for: host, certifiedIn: present?.certificateNamespace, retrying: attempt)
     if let present { consider(present, for: exposure) }
     // The Certificate is the same whether the host uses Istio's API or the Gateway API.
     write(fresh.filter { $0.key.kind == .certificate }, for: exposure, at: host)
-    var unmoved = change
+    var beforeMove = change
     let move = present.flatMap { $0.isIstio ? change.move($0) : nil }
-    let moved = change
+    let afterMoveAlone = change
     write(fresh.filter { $0.key.kind != .certificate }, for: exposure, at: host)
     addPolicies(of: exposure, at: host)
     // Skip a migration that manual edits block if the command changes nothing, as when a script repeats it.
-    guard let move, !move.obstacles.isEmpty, !move.mendsPolicy, change.hasSameEffect(as: moved) else { return }
-    unmoved.secrets = change.secrets
-    unmoved.remarks.append("\(host) has these routes and policies already, so its edited objects stay as they are")
-    change = unmoved
+    guard let move, !move.obstacles.isEmpty, !move.mendsPolicy, change.hasSameEffect(as: afterMoveAlone) else { return }
+    beforeMove.secrets = change.secrets
+    beforeMove.remarks.append("\(host) has these routes and policies already, so its edited objects stay as they are")
+    change = beforeMove
   }
 
   private mutating func write(_ documents: [Exposure.Document], for exposure: Exposure, at host: String) {

@@ -17,6 +17,7 @@ public struct ExposureRemoval: Sendable {
       change.refusals.append("\(name) is not exposed in the namespace \(namespace); \(place ?? "see: mesh-node expose --list")")
     }
     for host in exposed where host.namespace == namespace {
+      // A host that only redirects to a removed one goes with it.
       let isSecondName = path == nil && host.routes.count == 1 && host.routes[0].redirect.map(names.contains) == true
       guard names.contains(host.host) || isSecondName else { continue }
       change.concern(host.host, HostOptions())
@@ -27,12 +28,12 @@ public struct ExposureRemoval: Sendable {
 
   private mutating func remove(_ host: ExposedHost, after trial: GatewayComparison?) {
     let names = change.own(host.gateway).map(Exposure.hosts) ?? []
-    let fallsToOtherGateway = trial?.holders.contains { holder in
-      names.contains(where: { HostName.covers($0, holder.host) }) && holder.before != holder.after
-        && (holder.fallsToWildcard || trial?.gains.contains { $0.host == holder.host } == true)
+    let fallsToOtherGateway: Bool = (trial?.holders ?? []).contains { holder in
+      guard names.contains(where: { HostName.covers($0, holder.host) }), holder.before != holder.after else { return false }
+      return holder.fallsToWildcard || (trial?.gains ?? []).contains { $0.host == holder.host }
     }
     var keys = change.keys(onlyOf: host)
-    if fallsToOtherGateway == true, !host.isClosed, let gateway = change.own(host.gateway) {
+    if fallsToOtherGateway, !host.isClosed, let gateway = change.own(host.gateway) {
       close(host, like: gateway)
       keys.removeAll { $0.kind == .kubernetesGateway }
       change.remarks.append(

@@ -62,10 +62,12 @@ struct HostPolicyPlan {
     objects[key(policy)].flatMap { Exposure.hasWritten($0) ? $0.tree : nil }
   }
 
+  /// The stored policy, unless the user has asked to remove this option.
   private func kept(_ policy: HostPolicy, unless name: HostOptions.Name) -> YAMLNode? {
     options.removed.contains(name) ? nil : stored(policy)
   }
 
+  /// Plans to write the policy, or to delete the stored one if `tree` is nil.
   private mutating func plan(_ policy: HostPolicy, _ tree: YAMLNode?) {
     guard let tree else {
       if stored(policy) != nil { dropped.append(key(policy)) }
@@ -83,6 +85,8 @@ struct HostPolicyPlan {
 
   // MARK: The login
 
+  /// The host's SecurityPolicy with the options applied: first the removals, then the identity provider, then the passwords.
+  /// Nil if no way to log in is left.
   private mutating func login() -> YAMLNode? {
     var tree: YAMLNode = stored(.login) ?? document(.login, [targets])
     let annotation: ArraySlice<String> = ["metadata", "annotations", LoginPolicy.claimHeadersAnnotation]
@@ -135,8 +139,11 @@ struct HostPolicyPlan {
 
   // MARK: Who is admitted
 
+  /// The DENY policy for everyone who is neither an allowed user nor in an allowed group. Nil if there is no such list.
   private mutating func users(hasProvider: Bool) -> YAMLNode? {
-    guard options.users != nil || options.groups != nil || !options.removed.isDisjoint(with: [.allowUser, .allowGroup]) else {
+    let setsList: Bool = options.users != nil || options.groups != nil
+    let removesList: Bool = !options.removed.isDisjoint(with: [.allowUser, .allowGroup])
+    guard setsList || removesList else {
       return hasProvider ? stored(.users) : kept(.users, unless: .login)
     }
     let users: [String] = options.users ?? HostPolicy.admitted(by: "email", in: kept(.users, unless: .allowUser))
@@ -172,6 +179,7 @@ struct HostPolicyPlan {
 
   private func body(_ bytes: Int) -> YAMLNode { filter(.body, "buffer.v3.Buffer", [("max_request_bytes", .number(bytes))]) }
 
+  /// A local rate limit with one bucket for each client address. The filter's default bucket is practically unlimited.
   private func rate(_ requests: Int, every seconds: Int) -> YAMLNode {
     func bucket(_ count: Int) -> (String, YAMLNode) {
       (

@@ -23,12 +23,14 @@ struct IstioHostMove {
     let service = objects[host.route]?.tree
     check(service?["spec"], has: ["hosts", "gateways", "http", "exportTo"], in: host.route)
     if DocumentTree(service)["spec"]["gateways"].texts.count > 1 { obstacles.append("the further gateways of \(host.route)") }
-    if listeners.contains(where: { $0["tls"] == nil }),
-      service?.nodes(at: ["spec", "http"]).first.map(Self.isRedirect) == false
-    {
+    let hasPlaintextListener: Bool = listeners.contains { $0["tls"] == nil }
+    let lacksRedirectToHTTPS: Bool = service?.nodes(at: ["spec", "http"]).first.map(Self.isRedirect) == false
+    if hasPlaintextListener, lacksRedirectToHTTPS {
       obstacles.append("the pages that \(host.route) serves without TLS")
     }
     let rules = service.map(ExposedRoute.rules)?.map { rule(like: $0) } ?? []
+    // Fill the objects of a first run with the translated listeners and rules. The main route goes on the TLS listeners, and
+    // the redirecting route on the others.
     for document in fresh where document.key.kind != .certificate {
       guard document.key.kind == .httpRoute else {
         add(document.key, document.tree.putting(.list(listeners), at: ["spec", "listeners"]))
@@ -62,6 +64,7 @@ struct IstioHostMove {
     bridge.append(Exposure.Document(key: key, tree: meanwhile ?? tree))
   }
 
+  /// Records each field of the mapping that is not among the `known` ones as an obstacle.
   private mutating func check(_ node: YAMLNode?, has known: Set<String>, in key: ObjectKey) {
     obstacles += DocumentTree(node).entries.filter { !known.contains($0.key) }.map { "the field \($0.key) of \(key)" }
   }
@@ -101,7 +104,9 @@ struct IstioHostMove {
 
   // MARK: Rules
 
+  /// Translates a VirtualService's rule into an HTTPRoute's.
   private mutating func rule(like old: YAMLNode) -> YAMLNode {
+    // The path counts only if the rule still has exactly the matches that `--path` wrote.
     let path = ExposedRoute.path(of: old).flatMap { path in
       let matches = [("exact", path), ("prefix", path + "/")].map { YAMLNode.map([("uri", .map([($0, .text($1))]))]) }
       return old["match"].map(JSONText.canonical) == JSONText.canonical(.list(matches)) ? path : nil
@@ -155,16 +160,19 @@ struct IstioHostMove {
     guard let gateway = objects[host.gateway], values(objects[host.route]?.tree, "gateways").count == 1 else { return false }
     let ports = Set(HostListener.all(of: gateway).map { "\($0.port)" })
     let selectors = values(policy, "selector", "matchLabels").union(values(policy, "workloadSelector", "labels"))
-    let isNamed = values(policy, "targetRefs").contains(JSONText.canonical(HostPolicy.target(host.gateway)))
-    let usual = YAMLNode.map([("istio", .text("ingressgateway"))])
-    let isSelected = selectors == values(gateway.tree, "selector") && selectors == [JSONText.canonical(usual)]
-    let names = policy.nodes(at: ["spec", "configPatches", "match", "listener", "filterChain", "sni"])
-    return (isNamed || isSelected) && names.allSatisfy { DocumentTree($0).text == host.host }
-      && policy.nodes(at: ["spec", "rules", "to", "operation"]).map { DocumentTree($0) }.allSatisfy {
-        ports.isSubset(of: $0["ports"].texts) && Set([host.host, "\(host.host):*"]).isSubset(of: $0["hosts"].texts)
-      }
+    let targetsGateway = values(policy, "targetRefs").contains(JSONText.canonical(HostPolicy.target(host.gateway)))
+    let defaultSelector = YAMLNode.map([("istio", .text("ingressgateway"))])
+    let selectsGateway = selectors == values(gateway.tree, "selector") && selectors == [JSONText.canonical(defaultSelector)]
+    guard targetsGateway || selectsGateway else { return false }
+    let serverNames = policy.nodes(at: ["spec", "configPatches", "match", "listener", "filterChain", "sni"])
+    guard serverNames.allSatisfy({ DocumentTree($0).text == host.host }) else { return false }
+    let operations: [DocumentTree] = policy.nodes(at: ["spec", "rules", "to", "operation"]).map { DocumentTree($0) }
+    return operations.allSatisfy {
+      ports.isSubset(of: $0["ports"].texts) && Set([host.host, "\(host.host):*"]).isSubset(of: $0["hosts"].texts)
+    }
   }
 
+  /// Translates a policy so that it targets the new Gateway as a whole, without a selector or conditions on hosts and ports.
   private mutating func add(_ policy: HostPolicy, like old: MeshObject) {
     let gateway = host.key(.kubernetesGateway)
     let key = policy.key(at: gateway)
@@ -178,6 +186,7 @@ struct IstioHostMove {
       let rest = rule.nodes(at: ["to"]).map {
         $0.putting(nil, at: ["operation", "hosts"]).putting(nil, at: ["operation", "ports"])
       }
+      // An entry that has no condition left matches every request, so the rule then needs no `to` at all.
       return rule.putting(rest.contains { $0["operation"] == nil } ? nil : .list(rest), at: ["to"])
     }
     let both = YAMLNode.list(others + [gateway, host.gateway].map(HostPolicy.target))

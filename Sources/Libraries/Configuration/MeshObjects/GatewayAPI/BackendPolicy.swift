@@ -15,6 +15,7 @@ extension GatewayAPI {
 
     /// Resolves the BackendTLSPolicies among `objects`, which must be oldest first. Of policies with the same target, the first wins.
     static func resolve(_ objects: [StoredObject], _ references: ReferenceTable) -> [BackendPolicy] {
+      // The targets of the policies so far, as `kind/namespace/name/section`.
       var claimed: Set<String> = []
       return objects.compactMap { stored in
         guard case .backendTLSPolicy(let written) = stored.object.spec else { return nil }

@@ -184,7 +184,8 @@ extension GatewayAPI.ListenerTLS: FieldDecodable {
     isMutual = options[Self.modeOption] == "MUTUAL"
     if isMutual, isPassthrough { fields.report.errorSparingStored(fields.path / "options", "MUTUAL needs the mode Terminate") }
     isAutoPassthrough = isPassthrough && options[Self.protocolOption] == "auto-passthrough"
-    if options.count > (isMutual || isIstioMutual || isAutoPassthrough ? 1 : 0) {
+    let understoodOptions: Int = isMutual || isIstioMutual || isAutoPassthrough ? 1 : 0
+    if options.count > understoodOptions {
       fields.report.notEnforced(
         fields.path / "options",
         "only \(Self.modeOption): MUTUAL or ISTIO_MUTUAL and \(Self.protocolOption): auto-passthrough are known")
@@ -237,7 +238,8 @@ extension LabelRequirement: FieldDecodable {
     values = fields.strings("values")
     if !fields.has("operator") { fields.error("operator", "required") }
     let takesValues = operation == .isIn || operation == .isNotIn
-    if takesValues == values.isEmpty, fields.has("operator") {
+    let hasValues: Bool = !values.isEmpty
+    if takesValues != hasValues, fields.has("operator") {
       fields.error("values", takesValues ? "required for \(operation.rawValue)" : "must be empty for \(operation.rawValue)")
     }
   }
@@ -305,7 +307,9 @@ extension GatewayAPI.BackendTLSPolicy: FieldDecodable {
       hostname = fields.requiredString("hostname").lowercased()
       names = (fields.list("subjectAltNames") as [AlternativeName]).map(\.value)
       if fields.report.hasErrors { return }
-      if authorities.isEmpty == (wellKnown == nil) {
+      let hasReferences: Bool = !authorities.isEmpty
+      let hasWellKnown: Bool = wellKnown != nil
+      if hasReferences == hasWellKnown {
         fields.error("caCertificateRefs", "exactly one of caCertificateRefs or wellKnownCACertificates must be set")
       }
     }

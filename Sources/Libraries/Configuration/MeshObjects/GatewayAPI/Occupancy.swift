@@ -27,6 +27,7 @@ extension GatewayAPI {
     private(set) var spared: Set<Seat> = []
     /// The listeners that lost their port, each with the Gateway or Ingress that took it.
     private(set) var displaced: [Loss] = []
+    /// The listeners that lost their port to an older Gateway or an earlier listener, on some node.
     private var outranked: Set<Int> = []
     private var portTakers: [Int: ObjectKey] = [:]
     private let scope: GatewayScope
@@ -46,6 +47,7 @@ extension GatewayAPI {
       let taker: ObjectKey
     }
 
+    /// A listener's or server's request for one address and port.
     private struct Claim {
       let site: Int
       let gateway: ObjectKey
@@ -86,6 +88,8 @@ extension GatewayAPI {
       opened.contains(listener) ? nil : obstacles[listener] ?? "no gateway serves the Gateway"
     }
 
+    /// Returns the claims of one node's gateway workloads, by address and port. It also records the Gateways' addresses, and
+    /// the listeners that an Istio Gateway or an Ingress displaces, which make no claim.
     private mutating func claims(
       of sites: [GatewaySite], on node: Int, _ topology: Topology, _ owning: Set<ObjectKey>, _ gateways: [StoredObject],
       _ services: [StoredObject]
@@ -93,8 +97,10 @@ extension GatewayAPI {
       var claims: [GatewayBinding: [Claim]] = [:]
       var served: [ObjectKey: [String]] = [:]
       for (position, site) in sites.enumerated() {
-        // An external Envoy gateway listens on its own address, so it does not compete for the node's ports.
-        let suffix = XDSRole(labels: site.labels) == nil ? "" : " \(position)"
+        // An external Envoy gateway listens on its own address, so it does not compete for the node's ports. The suffix keeps
+        // its claims apart from all others.
+        let isEnvoy: Bool = XDSRole(labels: site.labels) != nil
+        let suffix = isEnvoy ? " \(position)" : ""
         func add(_ claim: Claim, _ port: UInt16, at addresses: [String], isUDP: Bool = false) {
           for address in addresses {
             claims[GatewayBinding(port: port, bind: address + suffix, isUDP: isUDP), default: []].append(claim)
@@ -107,16 +113,18 @@ extension GatewayAPI {
             site: position, gateway: IngressRules.origin(of: server.gateway), created: server.created, listener: nil)
           add(claim, port, at: server.spec.bind.map { [$0] } ?? site.addresses)
         }
-        var here: [ObjectKey: [String]] = [:]
+        var addressesAtSite: [ObjectKey: [String]] = [:]
         for (key, placement) in topology.placements where placement.isServed(by: site, hasOwnGateways: owning.contains(key)) {
-          here[key] = placement.addresses(at: site)
+          addressesAtSite[key] = placement.addresses(at: site)
         }
         for (index, listener) in topology.listeners.enumerated() where listener.isServed {
-          if listener.spec.isUDP, !suffix.isEmpty {
+          if listener.spec.isUDP, isEnvoy {
             obstacles[index] = "only a node's own gateway serves UDP"
             continue
           }
-          guard let addresses = here[listener.gateway], let placement = topology.placements[listener.gateway] else { continue }
+          guard let addresses = addressesAtSite[listener.gateway], let placement = topology.placements[listener.gateway] else {
+            continue
+          }
           let port = placement.port(listener.spec.port, at: site)
           let seat = Seat(listener: index, node: node, site: position)
           if let taker = servers.holder(of: port, against: listener) {
@@ -130,7 +138,7 @@ extension GatewayAPI {
           let claim = Claim(site: position, gateway: listener.gateway, created: created, listener: index)
           add(claim, port, at: addresses, isUDP: listener.spec.isUDP)
         }
-        served.merge(here) { first, more in first + more.filter { !first.contains($0) } }
+        served.merge(addressesAtSite) { first, more in first + more.filter { !first.contains($0) } }
       }
       addresses.merge(served) { first, _ in first }
       return claims
@@ -153,6 +161,7 @@ extension GatewayAPI {
       }
     }
 
+    /// Whether two listeners of one workload cannot share a port. `IstioServers` decides the conflicts with Istio's servers.
     private func excludes(_ first: Claim, _ second: Claim, _ topology: Topology) -> Bool {
       guard let one = first.listener, let other = second.listener else { return false }
       let a = topology.listeners[one].spec

@@ -71,15 +71,14 @@ extension GatewayAPI {
       ]
       privateRequest = annotations[UnenforcedGuard.waiver] == "true" ? nil : requests.compactMap(\.self).first
       serviceAccount = infrastructure.serviceAccount ?? annotations[Self.accountAnnotation] ?? usual
-      let own = object?.meta.labels ?? [:]
-      autoPassthroughPort = own[IstioKey.network.name].flatMap { _ in
-        UInt16(own[IstioKey.gatewayPort.name] ?? "15443")
-      }
+      let objectLabels = object?.meta.labels ?? [:]
+      let isEastWestGateway: Bool = objectLabels[IstioKey.network.name] != nil
+      autoPassthroughPort = isEastWestGateway ? UInt16(objectLabels[IstioKey.gatewayPort.name] ?? "15443") : nil
       labels = gateway.labels.merging(infrastructure.podLabels) { $1 }.merging([GatewayLabels.gatewayName: key.name]) { $1 }
       let canonical = [CanonicalLabels.nameKey: name, CanonicalLabels.revisionKey: "latest"]
       let fixed = ["istio.io/gateway-name": key.name, "gateway.istio.io/managed": "istio.io-gateway-controller"]
-      // Without `infrastructure.labels`, Istio copies the Gateway's own.
-      let layers = [gateway.labels.isEmpty ? own : [:], labels, fixed]
+      // Later layers override earlier ones. Without `infrastructure.labels`, Istio copies the Gateway's own.
+      let layers = [gateway.labels.isEmpty ? objectLabels : [:], labels, fixed]
       podLabels = services.isEmpty ? layers.reduce(canonical) { $0.merging($1) { $1 } } : [:]
     }
 
@@ -113,6 +112,7 @@ extension GatewayAPI {
           spec.map { site.isSelected(by: $0, in: key.namespace) } ?? (key.name == site.name && key.namespace == site.namespace)
         }
       }
+      // A default gateway serves every public Gateway, and a named one only those that request one of its addresses.
       guard GatewayLabels.isNamed(site.labels) else { return awaitedPrivacy == nil }
       return GatewayLabels.addresses(site.labels).contains(where: addresses.contains)
     }

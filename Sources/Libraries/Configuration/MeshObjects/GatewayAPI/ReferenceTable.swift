@@ -81,6 +81,7 @@ extension GatewayAPI {
       -> Target
     {
       let target = reference.namespace ?? route.namespace
+      // A missing ServiceEntry gives the empty host, so that it is reported as not found rather than as a wrong kind.
       let ofEntry = reference.isServiceEntry ? entries["\(target)/\(reference.name)"]?.first ?? "" : nil
       guard let host = ofEntry ?? reference.host(from: route.namespace, domain: domain) else {
         throw ReferenceProblem(reason: "InvalidKind", message: reference.wrongBackendWords)

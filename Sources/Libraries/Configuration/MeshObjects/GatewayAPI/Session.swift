@@ -42,22 +42,22 @@ extension GatewayAPI.Session: FieldDecodable {
   }
 
   init(_ fields: inout Fields) {
-    let described: Cookie? = fields.object("cookie")
+    let cookie: Cookie? = fields.object("cookie")
     let header: String? = fields.object("header") { $0.requiredString("name") }
     let sessionName = fields.text("sessionName")
-    name = described?.name ?? header ?? sessionName
-    cookiePath = described?.path
+    name = cookie?.name ?? header ?? sessionName
+    cookiePath = cookie?.path
     isHeader = fields.name("type") as Kind? == .header
     absoluteTimeout = fields.duration("absoluteTimeout", min: .seconds(1))
     idleTimeout = fields.duration("idleTimeout", min: .seconds(1))
     let isConfigPermanent: Bool? = fields.object("cookieConfig") { $0.name("lifetimeType") == Lifetime.permanent }
-    isPermanent = described?.lifetime.map { $0 == .permanent } ?? isConfigPermanent ?? false
+    isPermanent = cookie?.lifetime.map { $0 == .permanent } ?? isConfigPermanent ?? false
     if let name, name.utf8.count > 128 || !NameForm.isFieldName(name) {
       let field = if name == sessionName { "sessionName" } else if isHeader { "header" } else { "cookie" }
       fields.error(field, "'\(name.prefix(40))' is not a name of at most 128 letters, digits and -._~!#$%&'*+^`|")
     }
     if isConfigPermanent != nil && isHeader { fields.error("cookieConfig", "cookieConfig can only be set with type Cookie") }
-    if described != nil && isHeader { fields.error("cookie", "cookie must be nil if type is not Cookie") }
+    if cookie != nil && isHeader { fields.error("cookie", "cookie must be nil if type is not Cookie") }
     if header != nil && !isHeader { fields.error("header", "header must be nil if type is not Header") }
     if isPermanent && absoluteTimeout == nil && !fields.report.hasErrors {
       fields.error("absoluteTimeout", "absoluteTimeout must be specified when cookie lifetimeType is Permanent")

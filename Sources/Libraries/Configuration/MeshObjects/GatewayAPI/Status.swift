@@ -106,7 +106,9 @@ private struct StatusWriter {
           "InsecureFrontendValidationMode", true, "ConfigurationChanged",
           "clients without a valid certificate are served, too (AllowInsecureFallback)"))
     }
-    let addresses = asked.isEmpty ? occupancy.map { $0.addresses[key] ?? [] } ?? ownAddresses : asked.filter(usable.contains)
+    // A Gateway that requests no address has those of its gateways, or this node's if the gateways are unknown.
+    let assigned: [String] = occupancy.map { $0.addresses[key] ?? [] } ?? ownAddresses
+    let addresses = asked.isEmpty ? assigned : asked.filter(usable.contains)
     return .map([
       (
         "addresses",

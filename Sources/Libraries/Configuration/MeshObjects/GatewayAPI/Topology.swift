@@ -106,6 +106,7 @@ extension GatewayAPI {
 
     // MARK: Gateways and listeners
 
+    /// Finds the classes that this mesh serves, and then their Gateways, with the placement and the VIPs of each.
     private mutating func findGateways(_ objects: [StoredObject]) {
       let adopted = AdoptedClasses(among: objects).names
       var names = adopted.union([GatewayAPI.className])
@@ -207,6 +208,7 @@ extension GatewayAPI {
       }
     }
 
+    /// Appends one listener, with its route kinds, its certificates and the CAs for its clients resolved.
     private mutating func add(_ spec: Listener, owner: ObjectKey, gateway: (key: ObjectKey, gateway: Gateway)) {
       var listener = ServedListener(owner: owner, gateway: gateway.key, spec: spec)
       listener.isGatewayAccepted = refusals[gateway.key] == nil
@@ -228,9 +230,12 @@ extension GatewayAPI {
         let frontend = gateway.gateway.frontend
         var validation = spec.protocol == "HTTPS" ? frontend.ports[spec.port] ?? frontend.byDefault : nil
         if tls.isMutual {
-          var own = Array(tls.certificates.prefix(1))
-          for index in own.indices where own[index].namespace == nil { own[index].namespace = owner.namespace }
-          validation = ClientValidation(authorities: validation?.authorities ?? own, allowsInsecureFallback: false)
+          // Unless the Gateway names CAs, clients are verified with the `ca.crt` in the listener's first Secret.
+          var firstSecret = Array(tls.certificates.prefix(1))
+          for index in firstSecret.indices where firstSecret[index].namespace == nil {
+            firstSecret[index].namespace = owner.namespace
+          }
+          validation = ClientValidation(authorities: validation?.authorities ?? firstSecret, allowsInsecureFallback: false)
         }
         if let validation { resolveClients(validation, &listener) }
       }
@@ -338,6 +343,8 @@ extension GatewayAPI {
       }
     }
 
+    /// Attaches a route to the parent's listeners that accept it, and returns its `Accepted` condition. Nil if this mesh does
+    /// not serve the parent, which then gets no status.
     private mutating func attach(_ index: Int, toListenersOf parent: ObjectReference) -> Condition? {
       let route = routes[index]
       let namespace = parent.namespace ?? route.key.namespace
@@ -395,6 +402,7 @@ extension GatewayAPI {
       return route.compactMap { HostName.narrower($0, listener) }
     }
 
+    /// Attaches a mesh route to the parent's hosts, and returns its `Accepted` condition. Nil if the parent is no service.
     private mutating func attach(_ index: Int, toService parent: ObjectReference) -> Condition? {
       let isMesh = (parent.group.isEmpty && parent.kind == "Service") || parent.kind == "ServiceEntry"
       guard isMesh else { return nil }

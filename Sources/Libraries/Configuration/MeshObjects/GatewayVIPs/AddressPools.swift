@@ -108,6 +108,7 @@ struct AddressPools: Sendable {
         found[position].advertisements += covering.filter { $0.gatewaySelectors.admit(placement.podLabels) }
       }
     }
+    // A VIP counts against a team's quota only if no Gateway outside the teams uses it.
     return SharedLimit.addresses.inTurn(found, teams: teams, among: objects) { address in
       let namespaces = address.placements.map(\.gateway.namespace)
       return (namespaces.first { !teams.contains($0) } ?? namespaces[0], 1)

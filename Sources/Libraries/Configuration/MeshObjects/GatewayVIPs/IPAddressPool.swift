@@ -64,6 +64,7 @@ extension IPAddressPool.Range {
       }
       self.init(first: first, last: last)
     } else if let block = AddressBlock(text) {
+      // For each byte of the address, the bits that lie beyond the prefix.
       let masks: [UInt8] = block.address.indices.map { UInt8.max >> Swift.max(0, block.bits - 8 * $0) }
       self.init(first: zip(block.address, masks).map { $0 & ~$1 }, last: zip(block.address, masks).map { $0 | $1 })
     } else {

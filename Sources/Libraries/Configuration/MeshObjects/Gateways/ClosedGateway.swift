@@ -60,6 +60,7 @@ public struct ClosedGateway: Sendable, Hashable {
       deadNodes: places.filter { serves($0.site) }.map(\.node))
   }
 
+  /// The routes, ListenerSets and Gateways whose reference to a Gateway or a class does not resolve.
   private static func unattached(among objects: [StoredObject], _ settings: ReferenceRules.Settings) -> [ClosedGateway] {
     let concerned = objects.map(\.object).filter {
       GatewayObjects.mayMatter($0, sites: []) || [.tlsRoute, .tcpRoute, .udpRoute].contains($0.key.kind)

@@ -31,12 +31,14 @@ package enum GatewayDisplacement {
     _ settings: ReferenceRules.Settings
   ) -> [Finding] {
     let changed = written.filter { kinds.contains($0.key.kind) && !$0.isSealed && current[$0.key]?.object != $0 }
-    let gone = Set(changed.map(\.key) + deleted)
-    guard (changed + gone.compactMap { current[$0]?.object }).contains(where: { movesPorts($0, settings) }) else { return [] }
+    let replacedOrDeleted = Set(changed.map(\.key) + deleted)
+    let oldAndNewVersions: [MeshObject] = changed + replacedOrDeleted.compactMap { current[$0]?.object }
+    guard oldAndNewVersions.contains(where: { movesPorts($0, settings) }) else { return [] }
     let before = current.all(of: kinds)
     guard before.contains(where: { $0.key.kind == .kubernetesGateway }) else { return [] }
     let after =
-      before.filter { !gone.contains($0.key) } + changed.map { StoredObject($0, created: current[$0.key]?.created ?? .max) }
+      before.filter { !replacedOrDeleted.contains($0.key) }
+      + changed.map { StoredObject($0, created: current[$0.key]?.created ?? .max) }
     let losses = assignPorts(after, settings).lost
     guard !losses.isEmpty else { return [] }
     let served = assignPorts(before, settings).served
@@ -66,6 +68,7 @@ package enum GatewayDisplacement {
       || [AdoptedClasses.key, GatewayScope.key, MeshConfiguration.key].contains(object.key)
   }
 
+  /// Returns the listeners that keep their port against Istio's Gateways and Ingresses, and those that lose it to one.
   private static func assignPorts(_ objects: [StoredObject], _ settings: ReferenceRules.Settings) -> (
     served: Set<Listener>, lost: [Loss]
   ) {

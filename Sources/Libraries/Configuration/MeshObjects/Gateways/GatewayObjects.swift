@@ -44,12 +44,14 @@ package struct GatewayObjects {
     }
   }
 
+  /// Whether the dry run needs this object. A policy is needed only if it may apply to a gateway.
   package func contains(_ object: MeshObject) -> Bool {
     guard Self.mayContain(object, sites: sites) else { return false }
     guard let target = object.policyTarget else { return true }
     if labels.contains(where: target.singlesOut) || target.selectedGateway != nil { return true }
-    return namespaces.contains(object.key.namespace)
-      && (!target.isChosen || target.references.contains { $0.kind.hasPrefix("Gateway") })
+    guard namespaces.contains(object.key.namespace) else { return false }
+    let isForWholeNamespace: Bool = !target.isChosen
+    return isForWholeNamespace || target.references.contains { $0.kind.hasPrefix("Gateway") }
   }
 
   /// Whether the object may deny clients or configure TLS. Without any such object, a dry run has nothing to report.

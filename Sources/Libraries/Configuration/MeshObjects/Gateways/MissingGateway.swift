@@ -9,6 +9,7 @@ enum MissingGateway {
     let selector = gateway.selector
     let written = selector["app"] ?? selector["istio"].map { $0.hasPrefix("istio-") ? $0 : "istio-\($0)" }
     let name = [written, selector.values.min(), key.name].compactMap(\.self).first(where: NameForm.isLabel) ?? "gateway"
+    // The workload belongs in the namespace that has a Service for it, or else in the one that has the Gateway's Secrets.
     let candidates = [key.namespace, name, GatewayDefinition.defaultNamespace].filter {
       scope.admits($0, forGatewayIn: key.namespace)
     }
@@ -60,7 +61,7 @@ enum MissingGateway {
     return nil
   }
 
-  /// Returns the command to suggest, or nothing for an invalid definition, whose arbitrary text would be unsafe to paste.
+  /// Returns the advice to add the gateway. It omits the arguments of an invalid definition, which would be unsafe to paste.
   static func advice(_ definition: GatewayDefinition) -> String {
     do throws(GatewayDefinition.Problem) { try definition.validate() } catch {
       return "add one with mesh-node gateway add"

@@ -35,6 +35,7 @@ public final class GuardCoverage {
   /// The coverage gaps of all access controls, in key order.
   public var all: [GuardGap] { Self.guardKinds.flatMap(targets.all).sorted { $0.key < $1.key }.flatMap { gaps(of: $0.object) } }
 
+  /// The gaps of one access control: targets that match nothing, routes that bypass it, and traffic that it cannot check.
   public func gaps(of object: MeshObject) -> [GuardGap] {
     let reach = PolicyReach(targets, object.key)
     switch object.spec {
@@ -85,11 +86,12 @@ public final class GuardCoverage {
     -> [GuardGap]
   {
     let kinds = Set(changed.map(\.kind)).subtracting([.secret])
-    let guards = index.logins(dependingOn: kinds) + (kinds.isDisjoint(with: portKinds) ? [] : Array(index.dependentGuards))
-    let own = Set(changed)
+    let mayChangePorts: Bool = !kinds.isDisjoint(with: portKinds)
+    let guards = index.logins(dependingOn: kinds) + (mayChangePorts ? Array(index.dependentGuards) : [])
+    let changedKeys = Set(changed)
     let namespaces = Set(changed.map(\.namespace))
     let isOfTeam: Bool = !namespaces.isDisjoint(with: settings.teams)
-    let concerned = guards.filter { !own.contains($0) && (!isOfTeam || namespaces.contains($0.namespace)) }
+    let concerned = guards.filter { !changedKeys.contains($0) && (!isOfTeam || namespaces.contains($0.namespace)) }
     let coverage = GuardCoverage(index, settings: settings)
     return concerned.sorted().compactMap { index[$0]?.object }.flatMap { coverage.gaps(of: $0) }.filter { $0.effect != .remark }
   }

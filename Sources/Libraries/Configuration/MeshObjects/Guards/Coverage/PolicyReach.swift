@@ -52,7 +52,8 @@ struct PolicyReach {
       guard other.key.namespace == namespace, StoredObject.isOlder(other, own), let target = other.object.guardTarget else {
         return false
       }
-      return labels.isEmpty ? target.matchLabels?.isEmpty ?? true : target.singlesOut(labels)
+      let isOtherForWholeNamespace: Bool = target.matchLabels?.isEmpty ?? true
+      return labels.isEmpty ? isOtherForWholeNamespace : target.singlesOut(labels)
     }
     return older.min(by: StoredObject.isOlder).map {
       selectsNothing(.spec, "the older \($0.key) applies to its workloads instead", hint: "merge the two")
@@ -61,6 +62,10 @@ struct PolicyReach {
 
   // MARK: Selectors
 
+  /// Reports each target reference that leads nowhere, or a selector that matches no workload.
+  ///
+  /// - Parameter reachesGateways: whether this kind of policy can select gateways, and from the root namespace select workloads
+  ///   of other namespaces.
   private func gaps(of target: PolicyTarget, at path: FieldPath, reachesGateways: Bool = true) -> [GuardGap] {
     guard target.references.isEmpty else {
       return targets.isWhole ? target.references.enumerated().compactMap { gap(of: $1, at: (.spec / "targetRefs")[$0]) } : []
@@ -98,7 +103,8 @@ struct PolicyReach {
     let elsewhere = (workloads + gateways).filter { target.singlesOut($0.labels) }.map(\.namespace)
     if let namespace = elsewhere.min() { return "such workloads are in the namespace \(namespace)" }
     let labels = target.matchLabels ?? [:]
-    if let gateway = gateways.first, labels.contains(where: { "\($0) \($1)".contains("gateway") || $0 == "istio" }) {
+    let seemsMeantForGateway: Bool = labels.contains { key, value in "\(key) \(value)".contains("gateway") || key == "istio" }
+    if seemsMeantForGateway, let gateway = gateways.first {
       return "the gateways here have \(GatewayAnalysis.text(gateway.labels)), in the namespace \(gateway.namespace)"
     }
     return later
