@@ -121,6 +121,7 @@ extension JSON {
 
   /// Istio's services accept half of a surrogate pair, which `JSONReader` refuses, so it becomes U+FFFD first.
   private static func withoutHalfPairs(_ text: String) -> [UInt8] {
+    // Matches a whole pair, a lone half or any other escape. Only the lone half is captured, and only it is replaced.
     let escape = #/\\u(?i:d[89ab]..\\ud[c-f]..|(d[89a-f][0-9a-f]{2}))|\\./#.matchingSemantics(.unicodeScalar)
     return Array(text.replacing(escape) { $0.1 == nil ? $0.0 : "\\ufffd" }.utf8)
   }

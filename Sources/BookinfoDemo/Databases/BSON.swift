@@ -23,7 +23,7 @@ enum BSON: Hashable, Sendable {
     return members.first { $0.name == name }?.value
   }
 
-  /// The value as JSON, or nil if it is neither a number nor a string.
+  /// The value as JSON, or nil if it is not a number, a string or a Boolean.
   var json: JSON? {
     switch self {
     case .int32(let value): .integer(value)
@@ -37,6 +37,7 @@ enum BSON: Hashable, Sendable {
 
   // MARK: Writing
 
+  /// Encodes a document: its total length in four bytes, the members, and a zero byte.
   static func encode(_ members: [Member]) -> [UInt8] {
     var body: [UInt8] = []
     for member in members { append(member, to: &body) }
@@ -111,17 +112,18 @@ enum BSON: Hashable, Sendable {
     return string
   }
 
+  /// Skips a value of a type that is not decoded.
   private static func skip(_ type: UInt8, _ body: inout LittleEndianReader) throws(ByteError) {
     switch type {
-    case 0x06, 0x0A, 0x7F, 0xFF: break
-    case 0x05: _ = try body.bytes(Int(try body.integer(Int32.self)) + 1)
-    case 0x07: _ = try body.bytes(12)
-    case 0x09, 0x11: _ = try body.bytes(8)
-    case 0x0B:
+    case 0x06, 0x0A, 0x7F, 0xFF: break  // undefined, null, max key, min key
+    case 0x05: _ = try body.bytes(Int(try body.integer(Int32.self)) + 1)  // binary data, after a byte for its subtype
+    case 0x07: _ = try body.bytes(12)  // object id
+    case 0x09, 0x11: _ = try body.bytes(8)  // date, timestamp
+    case 0x0B:  // regular expression: the pattern and its options
       _ = try body.terminated()
       _ = try body.terminated()
-    case 0x0D, 0x0E: _ = try body.bytes(Int(try body.integer(Int32.self)))
-    case 0x13: _ = try body.bytes(16)
+    case 0x0D, 0x0E: _ = try body.bytes(Int(try body.integer(Int32.self)))  // JavaScript code, symbol
+    case 0x13: _ = try body.bytes(16)  // decimal
     default: throw .malformed
     }
   }

@@ -46,17 +46,24 @@ struct MongoRatings: RatingsDatabase {
   }
 
   private static let opMessage: Int32 = 2013
+  /// A header has four 32-bit numbers: the message's length, its id, the id of the request that it answers, and the operation.
+  private static let headerBytes: Int = 16
+  /// Between the header and the document, an OP_MSG has four bytes of flags and one byte for the kind of section.
+  private static let preambleBytes: Int = 5
+  private static let bodySection: UInt8 = 0
 
   private func find(_ connection: DatabaseConnection) throws -> [BSON] {
     try connection.write(Self.query)
-    var header = LittleEndianReader(try connection.read(count: 16))
+    var header = LittleEndianReader(try connection.read(count: Self.headerBytes))
     let length = Int(try header.integer(Int32.self))
     // Skip the request id and the id of the request that this answers.
     _ = try header.bytes(8)
-    guard try header.integer(Int32.self) == Self.opMessage, length > 16 + 5 else { throw ByteError.malformed }
-    var body = LittleEndianReader(try connection.read(count: length - 16))
-    _ = try body.integer(UInt32.self)
-    guard try body.integer(UInt8.self) == 0 else { throw ByteError.malformed }
+    guard try header.integer(Int32.self) == Self.opMessage, length > Self.headerBytes + Self.preambleBytes else {
+      throw ByteError.malformed
+    }
+    var body = LittleEndianReader(try connection.read(count: length - Self.headerBytes))
+    _ = try body.integer(UInt32.self)  // flags
+    guard try body.integer(UInt8.self) == Self.bodySection else { throw ByteError.malformed }
     let answer = BSON.document(try BSON.decode(&body))
     guard case .array(let documents)? = answer["cursor"]?["firstBatch"] else {
       throw StreamError.broken("the database answered \(answer["errmsg"]?.json?.text() ?? "without documents")")
@@ -72,11 +79,11 @@ struct MongoRatings: RatingsDatabase {
       .init(name: "$db", value: .string("test")),
     ])
     var bytes: [UInt8] = []
-    bytes.appendLittleEndian(Int32(truncatingIfNeeded: 16 + 5 + command.count))
-    bytes.appendLittleEndian(1 as Int32)
-    bytes.appendLittleEndian(0 as Int32)
+    bytes.appendLittleEndian(Int32(truncatingIfNeeded: headerBytes + preambleBytes + command.count))
+    bytes.appendLittleEndian(1 as Int32)  // the message's id
+    bytes.appendLittleEndian(0 as Int32)  // it answers no request
     bytes.appendLittleEndian(opMessage)
-    bytes.appendLittleEndian(0 as UInt32)
-    return bytes + [0] + command
+    bytes.appendLittleEndian(0 as UInt32)  // no flags
+    return bytes + [bodySection] + command
   }()
 }

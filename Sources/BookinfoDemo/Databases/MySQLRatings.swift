@@ -50,6 +50,19 @@ struct MySQLSession {
 
   init(_ connection: DatabaseConnection) { self.connection = connection }
 
+  /// The first byte of a packet, or the whole packet, by what it means.
+  private enum Packet {
+    static let ok: UInt8 = 0x00
+    static let query: UInt8 = 0x03
+    static let switchMethod: UInt8 = 0xFE
+    static let error: UInt8 = 0xFF
+    // The packets of caching_sha2_password.
+    static let moreLogInData: UInt8 = 0x01
+    static let proofAccepted: [UInt8] = [moreLogInData, 0x03]
+    static let passwordNeeded: [UInt8] = [moreLogInData, 0x04]
+    static let publicKeyRequest: [UInt8] = [0x02]
+  }
+
   // MARK: Packets: 3 bytes of length, 1 of sequence
 
   private mutating func read() throws -> [UInt8] {
@@ -58,7 +71,7 @@ struct MySQLSession {
     let length = low + Int(try header.integer(UInt8.self)) << 16
     sequence = try header.integer(UInt8.self) &+ 1
     let packet = try connection.read(count: length)
-    if packet.first == 0xFF { throw MySQLError(description: Self.message(of: packet)) }
+    if packet.first == Packet.error { throw MySQLError(description: Self.message(of: packet)) }
     return packet
   }
 
@@ -69,7 +82,8 @@ struct MySQLSession {
     try connection.write(packet + payload)
   }
 
-  /// Code and text of an error packet; the `#` and five characters of SQL state are left out.
+  /// Returns the text of an error packet. The text follows the marker, a code of two bytes, and perhaps `#` with five
+  /// characters of SQL state.
   private static func message(of packet: [UInt8]) -> String {
     let text = packet.dropFirst(3)
     return String(decoding: text.first == UInt8(ascii: "#") ? text.dropFirst(6) : text, as: UTF8.self)
@@ -101,17 +115,17 @@ struct MySQLSession {
     for _ in 0..<4 {
       let packet = try read()
       switch packet.first {
-      case 0x00: return
-      case 0x01 where packet == [0x01, 0x03]: continue
-      case 0x01 where packet == [0x01, 0x04]:
+      case Packet.ok: return
+      case Packet.moreLogInData where packet == Packet.proofAccepted: continue
+      case Packet.moreLogInData where packet == Packet.passwordNeeded:
         // The first login after a server start needs the password itself, so request the public key to encrypt it.
-        try write([0x02])
+        try write(Packet.publicKeyRequest)
         let key = Array(try read().dropFirst())
         guard let sealed = MySQLPassword.sealed(password, challenge: challenge, publicKey: key) else {
           throw MySQLError(description: "the server gives no RSA key for the password (caching_sha2_password)")
         }
         try write(sealed)
-      case 0xFE:
+      case Packet.switchMethod:
         var reader = LittleEndianReader(packet.dropFirst())
         let name = String(decoding: try reader.terminated(), as: UTF8.self)
         guard let method = MySQLPassword(rawValue: name) else {
@@ -149,7 +163,8 @@ struct MySQLSession {
   /// The first column of the first two rows: numbers as numbers, NULL as null.
   mutating func firstColumn(of query: String) throws -> [JSON] {
     sequence = 0
-    try write([0x03] + Array(query.utf8))
+    try write([Packet.query] + Array(query.utf8))
+    // The answer is the number of columns, a packet that describes each, an end marker, the rows, and another end marker.
     var head = LittleEndianReader(try read())
     let columns = try Self.length(&head) ?? 0
     guard columns > 0, columns <= Limits.databaseRows else { throw ByteError.malformed }

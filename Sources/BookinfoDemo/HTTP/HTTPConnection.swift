@@ -59,7 +59,7 @@ struct HTTPConnection {
   /// Delays the response. Returns false if the client disconnects meanwhile, so that its connection is freed.
   private func holdBack(_ delay: Duration) -> Bool {
     guard delay > .zero else { return true }
-    return stream.poll(Int32(bitPattern: CL_EPOLLRDHUP), orReadable: -1, until: .now() + delay) == .timedOut
+    return stream.poll(Int32(bitPattern: CL_EPOLLRDHUP), orReadable: TCPStream.noDescriptor, until: .now() + delay) == .timedOut
   }
 
   @discardableResult

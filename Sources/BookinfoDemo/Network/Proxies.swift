@@ -47,13 +47,14 @@ struct Proxies: Hashable, Sendable {
     return Endpoint(host: host, port: port)
   }
 
+  /// Splits `host:port` or `[address]:port` into the host and the port, which is 80 if it is left out.
   private static func split(_ authority: Substring) -> (String, UInt16)? {
     var host = authority
     var port: Substring?
     if let end = authority.lastIndex(of: "]") {
       host = authority[..<end].dropFirst()
-      let after = authority[authority.index(after: end)...]
-      port = after.isEmpty ? nil : after.dropFirst()
+      let colonAndPort = authority[authority.index(after: end)...]
+      port = colonAndPort.isEmpty ? nil : colonAndPort.dropFirst()
     } else if let colon = authority.lastIndex(of: ":") {
       host = authority[..<colon]
       port = authority[authority.index(after: colon)...]

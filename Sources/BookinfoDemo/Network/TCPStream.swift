@@ -3,6 +3,9 @@ import Primitives
 
 /// A connected TCP socket that closes itself.
 final class TCPStream: ByteStream {
+  /// The `orReadable` argument for a `poll` that watches only the socket.
+  static let noDescriptor: Int32 = -1
+
   let descriptor: Int32
 
   /// Takes over a connected socket.
@@ -45,7 +48,7 @@ final class TCPStream: ByteStream {
 
   /// False when the deadline passed first.
   func wait(for events: Int32, until deadline: Instant) -> Bool {
-    poll(events, orReadable: -1, until: deadline) == .ready
+    poll(events, orReadable: Self.noDescriptor, until: deadline) == .ready
   }
 
   enum Event: Hashable {
@@ -65,6 +68,7 @@ final class TCPStream: ByteStream {
         pollfd(fd: other, events: Int16(truncatingIfNeeded: POLLIN), revents: 0),
       ]
       let count = Glibc.poll(&entries, 2, milliseconds)
+      // If `poll` itself fails, let the caller try its read or write and see the result of that.
       if count < 0 && errno != EINTR { return .ready }
       if entries[0].revents != 0 { return .ready }
       if entries[1].revents != 0 { return .interrupted }

@@ -102,6 +102,7 @@ struct ProductView {
     result.document[member]?.string ?? "null"
   }
 
+  /// Names the cluster that served the reviews. The reviews service sends the text "null" if it has no cluster name.
   private var cluster: String {
     let name = Self.name("clustername", reviews)
     return name == "null" ? "" : " on cluster <div>\(escaped(name))</div>"

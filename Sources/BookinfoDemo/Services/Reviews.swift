@@ -59,6 +59,7 @@ struct Reviews: Service {
     return (try? JSON(parsing: answer.body))?["ratings"]
   }
 
+  /// Returns the `rating` member of one review, with its leading comma. As in Istio's Bookinfo, -1 stars mean "no rating".
   private func ratingPart(stars: Int?) -> String {
     guard let stars, stars != -1 else { return #", "rating": {"error": "Ratings service is currently unavailable"}"# }
     return #", "rating": {"stars": \#(stars), "color": "\#(starColor)"}"#
@@ -67,8 +68,9 @@ struct Reviews: Service {
   /// Istio's Bookinfo concatenates this JSON by hand, and its whitespace must be reproduced exactly.
   private func document(product: Int32, ratingParts: [String]) -> String {
     let head = #"{"id": "\#(product)","podname": "\#(podName)","clustername": "\#(clusterName)","reviews": ["#
-    let reviews = zip(Self.texts, ratingParts).enumerated().map { index, review in
-      #"{  "reviewer": "Reviewer\#(index + 1)",  "text": "\#(review.0)"\#(review.1)}"#
+    let reviews = zip(Self.texts, ratingParts).enumerated().map { index, review -> String in
+      let (text, ratingPart) = review
+      return #"{  "reviewer": "Reviewer\#(index + 1)",  "text": "\#(text)"\#(ratingPart)}"#
     }
     return head + reviews.joined(separator: ",") + "]}"
   }
