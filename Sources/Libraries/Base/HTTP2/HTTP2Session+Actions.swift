@@ -26,7 +26,8 @@ extension HTTP2Session {
   /// Streams that can be opened now, by the peer's limit.
   public var availableStreams: Int {
     guard failure == nil, !isDraining, lastStream < .max else { return 0 }
-    return max(0, Int(min(peer.concurrentStreams, max(limits.concurrentStreams, Self.streamsWithoutLimit))) - streams.count)
+    let ownLimit = max(limits.concurrentStreams, Self.streamsWithoutLimit)
+    return max(0, Int(min(peer.concurrentStreams, ownLimit)) - streams.count)
   }
 
   /// The stream limit assumed if the peer sets none. All may be cancelled at once, and nghttp2 allows 1,000 resets.
@@ -70,12 +71,13 @@ extension HTTP2Session {
     headers.bytes.count <= limits.sentHeadBytes || headers.decodedBytes <= limits.sentHeadBytes
   }
 
+  /// Continues after a stream's head was queued: ends the stream, or releases the body or the end that waited for the head.
   @inline(__always) private func headQueued(_ stream: HTTP2Stream, ends: Bool) {
     stream.state.hasSentHead = true
     if ends {
       stream.state.sendEnds = true
       discardPending(of: stream)
-      ending.append((stream.id, false))
+      ending.append((id: stream.id, isReset: false))
     } else if stream.pending > 0 {
       giveTurn(to: stream)
     } else if stream.state.sendEnds {
@@ -101,6 +103,8 @@ extension HTTP2Session {
     return queueBody(of: stream, longerBy: stream.append(atMost: limit, by: fill))
   }
 
+  /// Accounts for `count` bytes that were just added to the stream's buffer, and schedules the stream for sending.
+  /// Returns false if the writer should pause.
   @inline(__always) private func queueBody(of stream: HTTP2Stream, longerBy count: Int) -> Bool {
     guard stream.pending > 0 else { return true }
     bufferedBytes += count
@@ -130,6 +134,7 @@ extension HTTP2Session {
     if detach(stream) { cutStreams.append((stream.id, code)) }
   }
 
+  /// Stops the stream's events. Returns false if they had stopped before, or the session has failed.
   private func detach(_ stream: HTTP2Stream) -> Bool {
     guard failure == nil, !stream.state.isDetached else { return false }
     stream.state.isDetached = true
@@ -152,6 +157,7 @@ extension HTTP2Session {
   /// The patience settings that the peer announced last.
   public var peerPatience: PatienceSettings? { peer.patience }
 
+  /// Whether the peer has acknowledged every SETTINGS frame that `announce` sent.
   public var isAnnouncementAcknowledged: Bool { laterSettings == 0 }
 
   public func announce(_ patience: PatienceSettings) {

@@ -11,6 +11,7 @@ extension HTTP2Session {
     if head.has(.endHeaders) { try takeBlock(head, fragment) } else { messages.beginBlock(head, fragment) }
   }
 
+  /// Decodes a whole header block, and reports it to the delegate as a request, a response or trailers.
   func takeBlock(_ head: FrameHead, _ block: Span<UInt8>) throws(HTTP2Error) {
     let ends = head.has(.endStream)
     guard let stream = try stream(ofHeaders: head) else {
@@ -70,6 +71,7 @@ extension HTTP2Session {
     }
     queue.add(reset: .refusedStream, stream: head.stream)
     refusedStreams += 1
+    // A peer that has not yet seen our limit of streams may exceed it for a while without blame.
     if settingsAreAcknowledged || refusedStreams > limits.refusalsBeforeSettings { try chargeReset() }
     return nil
   }
@@ -81,6 +83,7 @@ extension HTTP2Session {
 
   // MARK: Bodies
 
+  /// Delivers one part of a DATA frame's body. Bytes that nobody wants go straight back to the connection's window.
   func takeData(_ head: FrameHead, _ bytes: UnsafeBufferPointer<UInt8>, isFirst: Bool, isLast: Bool) throws(HTTP2Error) {
     let found = streams[head.stream]
     if isFirst { try admitData(head, on: found) }
@@ -104,6 +107,7 @@ extension HTTP2Session {
     try require(window.take(head.length, of: connectionWindowSize), else: .flowControlError)
     let bodyLength = reader.bodyLength
     let padding = head.length - reader.bodyLength
+    // An empty frame counts towards a flood, unless it is the plain end of a stream.
     if bodyLength == 0, padding > 0 || !head.has(.endStream) { try chargeControlFrame() }
     if padding > 0 { releaseConnectionWindow(padding) }
     guard let stream else { return }

@@ -21,7 +21,9 @@ extension HTTP2Session {
     var position = 0
     while failure == nil, let piece = try reader.next(in: bytes, &position) {
       let head = reader.head
-      guard (messages.openHead != nil) == (head.kind == .continuation) else { throw .violation(.protocolError) }
+      // CONTINUATION frames, and no others, must follow an unfinished header block.
+      let expectsContinuation = messages.openHead != nil
+      guard expectsContinuation == (head.kind == .continuation) else { throw .violation(.protocolError) }
       switch piece {
       case .payload(let range): try take(head, bytes.extracting(range))
       case .collected:
@@ -139,10 +141,12 @@ extension HTTP2Session {
       try require(head.length == 0, else: .frameSizeError)
       if settingsAreAcknowledged {
         try require(laterSettings > 0)
-        return laterSettings -= 1
+        laterSettings -= 1
+      } else {
+        roundTrip = now - (settingsSentAt ?? now)
+        settingsAreAcknowledged = true
       }
-      roundTrip = now - (settingsSentAt ?? now)
-      return settingsAreAcknowledged = true
+      return
     }
     try require(head.length % Setting.byteCount == 0, else: .frameSizeError)
     guard head.length / Setting.byteCount <= limits.settings else { throw .flood(.tooManyControlFrames) }
@@ -171,10 +175,11 @@ extension HTTP2Session {
     }
   }
 
+  /// A peer may send several GOAWAY frames. The lowest stream counts, and the latest code other than NO_ERROR.
   private func takeGoAway(lastStream: Int32, _ code: HTTP2Code) {
-    let before = peerGoAway ?? (lastStream: .max, code: .noError)
-    peerGoAway = (min(lastStream, before.lastStream), code == .noError ? before.code : code)
-    if role == .client, lastStream < before.lastStream {
+    let previous = peerGoAway ?? (lastStream: .max, code: .noError)
+    peerGoAway = (min(lastStream, previous.lastStream), code == .noError ? previous.code : code)
+    if role == .client, lastStream < previous.lastStream {
       for stream in streams.all where stream.id > lastStream { close(stream, code: .refusedStream, cause: .goAwayOfPeer(code)) }
     }
     events?.goAwayReceived(lastStream: lastStream, code: code, on: self)

@@ -47,6 +47,7 @@ extension HTTP2Session {
     return wantsWrite
   }
 
+  /// Moves the queued frames to `output`, and finishes the streams whose last frame or reset was among them.
   private func sendQueue(into output: inout [UInt8]) {
     queue.move(to: &output)
     lastSentStream = lastStream
@@ -61,15 +62,16 @@ extension HTTP2Session {
     ending.removeFirst(count)
   }
 
-  /// Frames exceed the usual size only within the stream's share of this write. On a slow link they are shorter, so that they do
-  /// not block other streams.
+  /// Returns the largest payload for the next DATA frame. On a slow link `limit` is small, and frames shrink with it so that
+  /// they do not block other streams. A frame exceeds the usual size only within its stream's share of the rest of this write.
   private func dataBytesMax(after written: Int, of limit: Int) -> Int {
     let usual = min(max(limit, Self.dataBytesMin), FrameHead.payloadBytesMax)
     guard bufferedBytes > usual, !limits.limitsFlight else { return usual }
     return max(usual, min((limit - written) / max(1, turns.count), limits.longFrameBytes, peer.frameBytes))
   }
 
-  /// Sends one DATA frame. False if no stream can send.
+  /// Sends one DATA frame for the stream whose turn it is, or skips that stream if it has closed or cannot send.
+  /// Returns false if no stream can send. Sets `limit` to 0 to end the current write after this frame.
   private func sendData(into output: inout [UInt8], upTo limit: inout Int) -> Bool {
     let room = min(dataBytesMax(after: output.count, of: limit), sendWindow, limits.limitsFlight ? flight.room : .max)
     guard room > 0, let id = turns.take() else { return false }
@@ -100,6 +102,7 @@ extension HTTP2Session {
     return true
   }
 
+  /// Schedules the stream for a DATA frame, if it has body bytes that it may send and is not scheduled yet.
   func giveTurn(to stream: HTTP2Stream) {
     guard !stream.state.hasTurn, stream.pending > 0, stream.state.sendWindow > 0, stream.state.hasSentHead else { return }
     // While the connection's window is closed, nothing else removes the streams that have closed.
@@ -112,7 +115,7 @@ extension HTTP2Session {
 
   func queueEnd(of stream: HTTP2Stream) {
     queue.addEnd(of: stream.id, trailers: stream.sendTrailers)
-    ending.append((stream.id, false))
+    ending.append((id: stream.id, isReset: false))
   }
 
   func queueReset(of stream: HTTP2Stream, _ code: HTTP2Code) {
@@ -120,7 +123,7 @@ extension HTTP2Session {
     stream.state.resetCode = code
     discardPending(of: stream)
     queue.add(reset: code, stream: stream.id)
-    ending.append((stream.id, true))
+    ending.append((id: stream.id, isReset: true))
   }
 
   /// If the response ends before the request does, abandons the rest of the request (RFC 9113 8.1), except in tunnels.

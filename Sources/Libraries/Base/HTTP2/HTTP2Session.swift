@@ -147,8 +147,8 @@ public final class HTTP2Session {
     isLost = true
     lastGoAwayIsWritten = true
     guard !isBusy else { return }
-    let own = failure.flatMap { $0.reason == .connectionLost ? nil : HTTP2Cause.ownGoAway($0) }
-    let cause = own ?? peerGoAway.map { .goAwayOfPeer($0.code) }
+    let ownCause = failure.flatMap { $0.reason == .connectionLost ? nil : HTTP2Cause.ownGoAway($0) }
+    let cause = ownCause ?? peerGoAway.map { .goAwayOfPeer($0.code) }
     for stream in streams.all.reversed() { close(stream, code: failure?.code ?? .internalError, cause: cause) }
     events = nil
   }
@@ -181,6 +181,7 @@ public final class HTTP2Session {
     discardPending(of: stream)
     let notifiesDelegate = stream.state.isAnnounced && !stream.state.isDetached
     stream.state.isDetached = true
+    // A completed stream earns the peer one more reset (`HTTP2Limits.resetBurst`).
     if code == .noError, stream.state.hasEnded { resets.give(1) } else { brokenStreams += 1 }
     if notifiesDelegate {
       let isRefused = code == .refusedStream && !stream.state.hasFinalHead
@@ -212,6 +213,8 @@ public final class HTTP2Session {
     if let increment = window.release(count, of: connectionWindowSize) { queue.add(windowUpdate: increment, stream: 0) }
   }
 
+  /// Returns `count` bytes to the stream's receive window. A WINDOW_UPDATE is queued once enough bytes have gathered, and also
+  /// carries the window's growth, if any.
   func releaseWindow(of stream: HTTP2Stream, _ count: Int) {
     // Send no WINDOW_UPDATE after the response: nginx has forgotten the stream, and would fail its next request.
     let isAnswered = role == .server && stream.state.sendEnds && stream.pending == 0 && !stream.isTunnel

@@ -57,6 +57,8 @@ final class ClientCall: EventHandler {
     self.outcome = outcome
   }
 
+  /// Looks up the server and connects to its allowed addresses. With a forward proxy, the lookup serves only to check the
+  /// addresses, and the call connects to the proxy.
   func start(_ lookUp: @escaping HTTPClient.LookUp) {
     guard !isOver else { return }
     // The closure keeps the call alive until it has settled.
@@ -75,8 +77,8 @@ final class ClientCall: EventHandler {
 
   private func resolve(_ url: HTTPURL, _ lookUp: HTTPClient.LookUp, then next: @escaping ([IPAddress]) -> Void) {
     if url.isAddress { return next(IPAddress(url.host).map { [$0] } ?? []) }
-    let held = LoopBound(next, on: loop)
-    lookUp(url.host) { [loop] found in loop.post { held.value(found) } }
+    let boundNext = LoopBound(next, on: loop)
+    lookUp(url.host) { [loop] found in loop.post { boundNext.value(found) } }
   }
 
   private func refusal(of address: IPAddress) -> String? {
@@ -85,10 +87,11 @@ final class ClientCall: EventHandler {
 
   /// Checks the server's addresses, and then connects to the forward proxy. Only the first call has an effect.
   ///
-  /// - Parameter known: the server's addresses as this host sees them. The proxy may choose any, so all have to be allowed.
-  private func turn(to proxy: ForwardProxy, _ known: [IPAddress], _ lookUp: HTTPClient.LookUp) {
+  /// - Parameter serverAddresses: the server's addresses as this host sees them.
+  ///   The proxy may choose any, so all have to be allowed.
+  private func turn(to proxy: ForwardProxy, _ serverAddresses: [IPAddress], _ lookUp: HTTPClient.LookUp) {
     guard !isOver, !hasTurnedToProxy else { return }
-    if let reason = known.compactMap(refusal).first { return fail(reason, cause: .refusedAddress) }
+    if let reason = serverAddresses.compactMap(refusal).first { return fail(reason, cause: .refusedAddress) }
     hasTurnedToProxy = true
     resolve(proxy.url, lookUp) { [self] in connect(to: $0) }
   }
@@ -99,7 +102,7 @@ final class ClientCall: EventHandler {
     connectNext("the name has no address, or no name server answers")
   }
 
-  /// Whether the caller has stopped waiting for the response.
+  /// Whether the caller has stopped waiting for the response. If so, reading this also releases the connection and the timers.
   private var isOver: Bool {
     if outcome.isSettled { release() }
     return outcome.isSettled
@@ -138,7 +141,9 @@ final class ClientCall: EventHandler {
       connectTimer = nil
     }
     do throws(TLSError) {
-      guard try connection.secure(tunnelled == nil ? context : nil, for: url.host, verifiesName: verifiesName) else { return }
+      // CONNECT goes to the proxy in plaintext. TLS with the server begins once the tunnel is open.
+      let currentContext = tunnelled == nil ? context : nil
+      guard try connection.secure(currentContext, for: url.host, verifiesName: verifiesName) else { return }
     } catch { return fail(error.description) }
     if rules.version == .http2, let session = connection.session, session.applicationProtocol != rules.version.name {
       return fail("the server does not speak HTTP/2")
@@ -188,8 +193,10 @@ final class ClientCall: EventHandler {
     }
   }
 
+  /// Ends the call with the response. If the response answers CONNECT, sends the actual request through the tunnel instead.
   private func take(_ response: HTTPClient.Response) {
-    if proxy != nil, response.status == 407, tunnelled != nil || context == nil {
+    let mayComeFromProxy = proxy != nil && (tunnelled != nil || context == nil)
+    if mayComeFromProxy, response.status == 407 {
       return fail("it answered with 407; its variable needs the right USER:PASSWORD@ before the host")
     }
     guard let request = tunnelled else { return settle(.success(response)) }

@@ -15,9 +15,10 @@ struct ForwardProxy: Equatable, Sendable {
     let host = at.map { rest[$0...].dropFirst() } ?? rest
     guard !rest.contains("://"), let url = try? HTTPURL(parsing: "http://\(host)") else { return nil }
     self.url = url
-    let user = at.map { rest[..<$0].contains(":") ? String(rest[..<$0]) : "\(rest[..<$0]):" }
+    // Basic authentication needs the colon even if there is no password.
+    let userAndPassword = at.map { rest[..<$0].contains(":") ? String(rest[..<$0]) : "\(rest[..<$0]):" }
     credentials =
-      user.map { [HTTPField("proxy-authorization", "Basic \(Base64.encode(PercentEscape.decoded($0.utf8)))")] } ?? []
+      userAndPassword.map { [HTTPField("proxy-authorization", "Basic \(Base64.encode(PercentEscape.decoded($0.utf8)))")] } ?? []
   }
 }
 
@@ -53,6 +54,11 @@ public struct ForwardProxies: Sendable {
     return url.isSecure ? secure : plain
   }
 
+  /// Whether an entry of `NO_PROXY` covers the URL. An entry is `*`, an address block, or an address or domain with an optional
+  /// port. `example.com` covers that host and its subdomains, while `.example.com` and `*.example.com` cover only the
+  /// subdomains.
+  ///
+  /// - Parameter address: the URL's host as bytes, or nil if the host is a name.
   private static func matches(_ entry: String, _ url: HTTPURL, _ address: [UInt8]?) -> Bool {
     if entry == "*" { return true }
     if let block = AddressBlock(entry) { return address.map(block.contains) ?? false }

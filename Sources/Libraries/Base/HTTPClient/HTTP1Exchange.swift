@@ -18,6 +18,7 @@ package struct ExchangeError: Error, Hashable, Sendable {
   init(_ error: MessageError) { reason = "not an acceptable answer: \(error.reason.rawValue)" }
 }
 
+/// One HTTP/1.1 request and its response.
 package struct HTTP1Exchange: ClientExchange {
   private var request: [UInt8]
   private let method: HTTPMethod
@@ -25,6 +26,7 @@ package struct HTTP1Exchange: ClientExchange {
   private let cutsBody: Bool
   private var parser = ResponseParser()
   private var head = ResponseHead()
+  /// Nil until the head of the final response has arrived.
   private var decoder: BodyDecoder?
   private var buffer: [UInt8] = []
   private var body: [UInt8] = []

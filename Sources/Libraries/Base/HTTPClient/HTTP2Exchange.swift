@@ -15,6 +15,7 @@ package final class HTTP2Exchange: ClientExchange, HTTP2Events {
   package init?(_ request: HTTPClient.Request, _ rules: HTTPClient.Rules) {
     bodyBytesMax = rules.bodyBytesMax
     cutsBody = rules.cutsBody
+    // The session takes a `RequestHead`, so write the request as HTTP/1.1 and parse it again.
     var options = RequestParser.Options()
     options.normalization = .none
     var parser = RequestParser(options: options)
@@ -52,10 +53,10 @@ package final class HTTP2Exchange: ClientExchange, HTTP2Events {
   }
 
   package func finish() throws(ExchangeError) -> HTTPClient.Response {
-    let isCut = response.status != 0
+    let hasResponseHead = response.status != 0
     session.telling(self) { session.connectionLost() }
     guard let answer = try? outcome?.get() else {
-      throw ExchangeError(isCut ? "the answer was cut" : "the connection ended without an answer")
+      throw ExchangeError(hasResponseHead ? "the answer was cut" : "the connection ended without an answer")
     }
     return answer
   }

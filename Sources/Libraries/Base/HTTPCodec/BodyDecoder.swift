@@ -99,6 +99,7 @@ public struct BodyDecoder: Sendable {
       let rest = left - UInt64(take)
       state = .chunked(rest == 0 ? .dataEnd : .data(rest))
       return .data(range)
+    // A chunk's data must be followed by CRLF, which may arrive one byte at a time.
     case .dataEnd:
       if isLenient { completeLineEnd(before: bytes[position]) }
       line.append(bytes[position])
@@ -140,6 +141,7 @@ public struct BodyDecoder: Sendable {
     return false
   }
 
+  /// Supplies the missing CR if `byte` is a bare LF.
   private mutating func completeLineEnd(before byte: UInt8) {
     if byte == ASCII.newline, line.last != ASCII.carriageReturn { line.append(ASCII.carriageReturn) }
   }
@@ -155,19 +157,22 @@ public struct BodyDecoder: Sendable {
     }
     guard digits > 0 else { throw MessageError(.malformedChunkSize) }
     guard size <= limits.chunkBytes else { throw MessageError(.chunkTooLarge) }
-    while isLenient, digits < line.count, line[digits] == ASCII.space || line[digits] == ASCII.tab { digits += 1 }
-    guard digits < line.count else { return size }
-    guard line[digits] == ASCII.semicolon, HeaderBlock.isFieldValue(line.span.extracting(digits...)) else {
+    var rest = digits
+    while isLenient, rest < line.count, line[rest] == ASCII.space || line[rest] == ASCII.tab { rest += 1 }
+    guard rest < line.count else { return size }
+    guard line[rest] == ASCII.semicolon, HeaderBlock.isFieldValue(line.span.extracting(rest...)) else {
       throw MessageError(.malformedChunkSize)
     }
     return size
   }
 
+  /// Completes the body if `line` holds the whole trailer section, up to its empty line. Returns false if more is needed.
   private mutating func finishTrailers() throws(MessageError) -> Bool {
     guard line.count <= limits.headBytes else { throw MessageError(.trailersTooLarge, status: 431) }
     let received = line
     guard try trailerScanner.end(of: received.span, from: 0, limits: limits) != nil else { return false }
-    if line.count > 2 {
+    let hasFields = line.count > 2
+    if hasFields {
       var block = HeaderBlock()
       block.bytes = line
       do throws(MessageError) {

@@ -139,7 +139,8 @@ extension Span<UInt8> {
   private static var ones: UInt64 { 0x0101_0101_0101_0101 }
   private static var highs: UInt64 { 0x8080_8080_8080_8080 }
 
-  /// Flags the lowest byte of `word` that is below `limit` (at most 128). Higher bytes may be flagged falsely.
+  /// Flags the lowest byte of `word` that is below `limit` (at most 128), by setting that byte's high bit in the result. Higher
+  /// bytes may be flagged falsely. `trailingZeroBitCount >> 3` of the result is the flagged byte's offset.
   @inline(__always) private static func marks(_ word: UInt64, below limit: UInt8) -> UInt64 {
     (word &- ones &* UInt64(limit)) & ~word & highs
   }
@@ -185,10 +186,12 @@ extension Span<UInt8> {
         at &+= 8
         continue
       }
+      // A tab is the only control byte that a value may contain.
       at &+= marks.trailingZeroBitCount >> 3
       guard text[at] == ASCII.tab else { return at }
       at &+= 1
     }
+    // Fewer than eight bytes are left. Try to clear them with one word that overlaps the bytes before them.
     if last >= start, Self.controls(text.word(at: last)) == 0 { return text.count }
     while at < text.count, ByteClass.has(text[at], ByteClass.fieldValue) { at &+= 1 }
     return at

@@ -65,7 +65,8 @@ struct CookieCrumbs: Sendable {
     joined.removeAll(keepingCapacity: true)
   }
 
-  /// To be called after a cookie field was appended to `headers`.
+  /// Call it after a cookie field was appended to `headers`. A single crumb stays where it is. From the second on, all crumbs
+  /// move from `headers` to `joined`, and `finish` adds them as one field.
   mutating func add(to headers: inout HeaderBlock) {
     let index = headers.fields.count - 1
     if headers.fields[index].mark == .neverIndexed { isNeverIndexed = true }

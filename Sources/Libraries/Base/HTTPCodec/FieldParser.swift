@@ -74,17 +74,17 @@ extension HeaderBlock {
     return length.map { $0 == 0 ? .none : .length($0) } ?? .none
   }
 
-  /// `chunked` alone is served; a list of known codings that ends in it is 501; everything else is 400.
+  /// Accepts only `chunked` alone. A list of known codings, with or without a final `chunked`, gets 501, and anything else 400.
   private func checkTransferEncoding(_ value: ArraySlice<UInt8>) throws(MessageError) {
-    let known = ["gzip", "x-gzip", "deflate", "compress", "x-compress", "identity"]
+    let knownCodings = ["gzip", "x-gzip", "deflate", "compress", "x-compress", "identity"]
     let codings = value.split(separator: ASCII.comma, omittingEmptySubsequences: false).map { part in
       let trimmed = (part.startIndex..<part.endIndex).trimmingBlanks(in: bytes.span)
       return bytes[trimmed].map(ASCII.lowercased)
     }
     let chunked = Array("chunked".utf8)
     if codings == [chunked] { return }
-    let others = codings.last == chunked ? codings.dropLast() : codings[...]
-    guard others.allSatisfy({ coding in known.contains { coding.elementsEqual($0.utf8) } }) else {
+    let contentCodings = codings.last == chunked ? codings.dropLast() : codings[...]
+    guard contentCodings.allSatisfy({ coding in knownCodings.contains { coding.elementsEqual($0.utf8) } }) else {
       throw MessageError(.malformedTransferEncoding)
     }
     throw MessageError(.unknownTransferCoding, status: 501)
@@ -133,7 +133,10 @@ extension HeaderBlock {
 
   /// Whether this request offered every protocol in the response's `Upgrade`, as RFC 9110 7.8 requires.
   public func asksForUpgrade(of answer: HeaderBlock) -> Bool {
-    !answer.hasUpgrade { switched in !hasUpgrade { Bytes.equalIgnoringCase($0, switched) } }
+    let switchesToUnofferedProtocol = answer.hasUpgrade { switched in
+      !hasUpgrade { offered in Bytes.equalIgnoringCase(offered, switched) }
+    }
+    return !switchesToUnofferedProtocol
   }
 
   private func hasUpgrade(where matches: (Span<UInt8>) -> Bool) -> Bool {
@@ -162,6 +165,7 @@ extension HeaderBlock {
         let name = span.extracting(token)
         let hash = HeaderName.hash(name)
         for other in fields.indices where fields[other].hash == hash && !fields[other].isRemoved {
+          // `Upgrade` and `TE` may have to stay, which the next loop decides.
           if fields[other].known == .upgrade || fields[other].known == .te { continue }
           if Bytes.equalIgnoringCase(span.extracting(fields[other].name), span.extracting(token)) {
             fields[other].mark = .removed

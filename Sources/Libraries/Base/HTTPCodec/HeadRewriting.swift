@@ -31,7 +31,9 @@ extension RequestHead {
 
   /// Sets the framing for a body of this length, or of unknown length if nil.
   public mutating func reframe(length: UInt64?) {
-    if length != 0 || framing != .none || headers.contains(.contentLength) { headers.announce(length) }
+    // A request that had no body and gets none, such as a GET, should not gain a `Content-Length: 0`.
+    let staysWithoutLength = length == 0 && framing == .none && !headers.contains(.contentLength)
+    if !staysWithoutLength { headers.announce(length) }
     framing = length.map { $0 == 0 ? .none : .length($0) } ?? .chunked
   }
 }
@@ -66,6 +68,7 @@ extension ResponseHead {
 extension HeaderBlock {
   private static let contentLengthName = HeaderName(.contentLength)
 
+  /// Sets `Content-Length`, or removes it if `length` is nil.
   fileprivate mutating func announce(_ length: UInt64?) {
     if let length, let name = Self.contentLengthName { set(name, number: length) } else { remove(.contentLength) }
   }

@@ -45,18 +45,20 @@ public enum PathNormalization: Hashable, Sendable {
     return true
   }
 
+  /// Brings each byte into its canonical spelling: decodes the escapes of unreserved characters, turns `\` into `/`, and
+  /// escapes the bytes that have no place in a path.
   private static func recode(_ path: Span<UInt8>, decodingSlashes: Bool) throws(MessageError) -> [UInt8] {
     var text: [UInt8] = []
     text.reserveCapacity(path.count)
-    // The position of a `%` that starts no escape. Digits after it stay encoded: `%%341` must not become `%41`, which the next
-    // decoder would read as `A`.
+    // The position in `text` of the last `%` that starts no escape; -3 is too far back to matter. Digits after it stay encoded:
+    // `%%341` must not become `%41`, which the next decoder would read as `A`.
     var strayPercent = -3
     var at = 0
     while at < path.count {
       let byte = path[at]
       if byte == ASCII.percent, let value = PercentEscape.byte(in: path, at: at) {
         if value == 0 { throw MessageError(.nulInPath) }
-        if PercentEscape.isUnreserved(value), text.count > strayPercent + 2 || !completesEscape(value, text, strayPercent) {
+        if PercentEscape.isUnreserved(value), !completesEscape(value, text, strayPercent) {
           text.append(value)
         } else if decodingSlashes, value == ASCII.slash || value == ASCII.backslash {
           text.append(ASCII.slash)
@@ -81,9 +83,10 @@ public enum PathNormalization: Hashable, Sendable {
     return text
   }
 
-  /// Whether this byte, placed one or two bytes after a stray `%`, could be read as part of a percent-escape.
+  /// Whether this byte, if appended to `text`, could be read as one of the two digits of an escape that the stray `%` begins.
   private static func completesEscape(_ byte: UInt8, _ text: [UInt8], _ strayPercent: Int) -> Bool {
-    ASCII.hexValue(byte) != nil && text[(strayPercent + 1)...].allSatisfy { ASCII.hexValue($0) != nil }
+    guard text.count <= strayPercent + 2 else { return false }
+    return ASCII.hexValue(byte) != nil && text[(strayPercent + 1)...].allSatisfy { ASCII.hexValue($0) != nil }
   }
 
   /// RFC 3986 5.2.4; `..` at the root stays at the root.

@@ -17,12 +17,13 @@ public struct PathVariants: Sendable {
 
   public init(of path: [UInt8]) {
     if Self.isPlain(path.span) { return }
-    var known = Set([path])
-    var due = [path]
+    // Apply every step to every variant, until no new variant appears.
+    var seen = Set([path])
+    var unexpanded = [path]
     var bytes = 0
-    while let next = due.popLast() {
+    while let next = unexpanded.popLast() {
       climbs = climbs || next.split(separator: ASCII.slash).contains { $0.elementsEqual([ASCII.dot, ASCII.dot]) }
-      for variant in Self.steps(from: next) where known.insert(variant).inserted {
+      for variant in Self.steps(from: next) where seen.insert(variant).inserted {
         bytes += variant.count
         guard paths.count < Self.countMax, bytes <= Self.bytesMax else {
           isComplete = false
@@ -30,7 +31,7 @@ public struct PathVariants: Sendable {
           return
         }
         paths.append(variant)
-        due.append(variant)
+        unexpanded.append(variant)
       }
     }
   }
@@ -65,7 +66,9 @@ public struct PathVariants: Sendable {
       let escaped = PercentEscape.byte(in: path.span, at: at)
       let byte = escaped ?? path[at]
       let isSlash = byte == ASCII.slash || byte == ASCII.backslash
-      if isSlash ? escaped == nil : byte == ASCII.percent || ByteClass.has(byte, ByteClass.pathAsIs) {
+      // A slash keeps the form that it came in.
+      let isWrittenPlain = isSlash ? escaped == nil : (byte == ASCII.percent || ByteClass.has(byte, ByteClass.pathAsIs))
+      if isWrittenPlain {
         text.append(byte)
       } else {
         PercentEscape.append(byte, to: &text)

@@ -38,7 +38,8 @@ extension HeaderBlock {
       var beginsWord = true
       for index in field.name {
         let byte = ASCII.lowercased(bytes[index])
-        bytes[index] = beginsWord && (0x61...0x7A).contains(byte) ? byte - 0x20 : byte
+        let isLetter = (0x61...0x7A).contains(byte)
+        bytes[index] = beginsWord && isLetter ? byte - 0x20 : byte
         beginsWord = !ASCII.isLowerAlphanumeric(byte)
       }
     }
@@ -50,6 +51,7 @@ extension HeaderBlock {
     for offset in name.indices { bytes[start + offset] = name[offset] }
   }
 
+  /// Whether an earlier field has the same name as the field at `index`.
   private func isNamed(before index: Int, _ span: Span<UInt8>) -> Bool {
     let field = fields[index]
     for earlier in fields[..<index] where earlier.hash == field.hash {

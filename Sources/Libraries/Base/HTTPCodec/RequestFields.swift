@@ -47,13 +47,15 @@ public struct RequestFields: Sendable {
     try size.count(name: name.count, value: value.count, limit: parser.options.limits.headBytes)
     if field.kind.isPseudo {
       let place = Int(field.kind.rawValue)
+      // A pseudo-field must precede the regular fields, be one of a request's five, appear only once, and have a value.
       guard !sawRegularField, place < pseudo.count, pseudo[place] == nil, !value.isEmpty else {
         throw MessageError(.malformedPseudoHeader)
       }
       guard field.value == .valid else { throw MessageError(.malformedFieldValue) }
       // A later field may be refused, and the refusal of a HEAD request must have no body.
       if field.kind == .method { head.method = HTTPMethod(value) }
-      return pseudo[place] = head.headers.append(value)
+      pseudo[place] = head.headers.append(value)
+      return
     }
     sawRegularField = true
     try head.headers.addDecoded(
@@ -76,8 +78,8 @@ public struct RequestFields: Sendable {
     head.receivedBytes = size.bytes
     try settleMethod(&head)
     let host = try soleAuthority(head)
-    let extended = self[.protocolName]
-    if head.method == .connect, extended == nil {
+    let upgradeProtocol = self[.protocolName]
+    if head.method == .connect, upgradeProtocol == nil {
       try settleConnect(&head, host)
     } else {
       try settleTarget(&head, host)
@@ -85,7 +87,7 @@ public struct RequestFields: Sendable {
     head.headers.remove(.host)
     head.framing = try head.headers.decodedFraming(ends: ends)
     try parser.checkExpectation(&head)
-    if let extended { try becomeUpgrade(&head, extended) }
+    if let upgradeProtocol { try becomeUpgrade(&head, upgradeProtocol) }
   }
 
   private func settleMethod(_ head: inout RequestHead) throws(MessageError) {

@@ -14,15 +14,17 @@ public struct RequestParser: Sendable {
 
   public let options: Options
   private var scanner = HeadScanner()
-  /// The result of `skipBlankLine`: 0 while undecided, 1 if no empty line precedes the request, and 2 if a CRLF does.
-  private var blankBytes = 0
+  private var blankLine: BlankLine = .undecided
+
+  /// Whether an empty line precedes the request line.
+  private enum BlankLine: Sendable { case undecided, absent, present }
 
   public init(options: Options = Options()) { self.options = options }
 
   /// Forgets a partly seen head.
   public mutating func reset() {
     scanner.reset()
-    blankBytes = 0
+    blankLine = .undecided
   }
 
   /// Parses the head that starts at `start`; pass the same `start` with more bytes until it is complete.
@@ -33,8 +35,11 @@ public struct RequestParser: Sendable {
     _ bytes: Span<UInt8>, from start: Int, into head: inout RequestHead
   ) throws(MessageError) -> Int? {
     guard start >= 0, start <= bytes.count else { return nil }
-    if blankBytes == 0, !(try skipBlankLine(bytes, start)) { return nil }
-    let offset = blankBytes == 2 ? 2 : 0
+    if blankLine == .undecided {
+      blankLine = try Self.findBlankLine(bytes, start)
+      if blankLine == .undecided { return nil }
+    }
+    let offset = blankLine == .present ? 2 : 0
     guard let length = try scanner.end(of: bytes, from: start + offset, limits: options.limits) else { return nil }
     head.headers.removeAll()
     head.headers.bytes.append(bytes.extracting((start + offset)..<(start + offset + length)))
@@ -45,19 +50,19 @@ public struct RequestParser: Sendable {
   }
 
   /// RFC 9112 2.2 lets a server skip one empty line before a request line; a second one is refused as a request line.
-  private mutating func skipBlankLine(_ bytes: Span<UInt8>, _ start: Int) throws(MessageError) -> Bool {
-    guard start < bytes.count else { return false }
+  /// Returns `undecided` if more bytes are needed.
+  private static func findBlankLine(_ bytes: Span<UInt8>, _ start: Int) throws(MessageError) -> BlankLine {
+    guard start < bytes.count else { return .undecided }
     guard bytes[start] == ASCII.carriageReturn else {
       guard ByteClass.has(bytes[start], ByteClass.token) else { throw MessageError(.malformedStartLine) }
-      blankBytes = 1
-      return true
+      return .absent
     }
-    guard start + 1 < bytes.count else { return false }
+    guard start + 1 < bytes.count else { return .undecided }
     guard bytes[start + 1] == ASCII.newline else { throw MessageError(.bareCarriageReturnOrLineFeed) }
-    blankBytes = 2
-    return true
+    return .present
   }
 
+  /// Parses and validates the complete head that is in `head.headers.bytes`.
   private func parse(into head: inout RequestHead) throws(MessageError) {
     let end = head.headers.bytes.count
     let line = try startLine(&head)
@@ -78,7 +83,8 @@ public struct RequestParser: Sendable {
     // RFC 9110 7.8: `Upgrade` in HTTP/1.0 is ignored.
     head.wantsUpgrade =
       connection.upgrade && head.version == .http11 && head.headers.contains(.upgrade) && !head.headers.upgradesHTTP
-    if head.wantsUpgrade || head.method == .connect, head.framing != .none { throw MessageError(.upgradeWithBody) }
+    let leavesHTTP = head.wantsUpgrade || head.method == .connect
+    if leavesHTTP, head.framing != .none { throw MessageError(.upgradeWithBody) }
   }
 
   /// Some HTTP/1.0 clients send a body without a length, up to the connection's end. It must not be read as the next request.
@@ -113,6 +119,7 @@ public struct RequestParser: Sendable {
     guard at > targetStart, bytes[at] == ASCII.space else { throw MessageError(.malformedStartLine) }
     let target = targetStart..<at
     at += 1
+    // The version has eight bytes, as in `HTTP/1.1`, and CRLF follows.
     guard at + 10 <= bytes.count, bytes[at + 8] == ASCII.carriageReturn, bytes[at + 9] == ASCII.newline else {
       throw MessageError(.malformedStartLine)
     }
@@ -142,7 +149,7 @@ public struct RequestParser: Sendable {
   }
 }
 
-/// `HTTP/d.d`, or nil.
+/// Returns the major and minor number of `HTTP/d.d`, or nil for any other text.
 func httpVersion(_ bytes: Span<UInt8>) -> (UInt8, UInt8)? {
   guard bytes.count == 8, bytes[0] == UInt8(ascii: "H"), bytes[1] == UInt8(ascii: "T"), bytes[2] == UInt8(ascii: "T"),
     bytes[3] == UInt8(ascii: "P"), bytes[4] == ASCII.slash,

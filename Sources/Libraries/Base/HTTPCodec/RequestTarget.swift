@@ -3,11 +3,13 @@ import Primitives
 extension RequestParser {
   /// Takes the target apart by its form (RFC 9112 3.2), makes the path canonical and settles the one authority.
   func parseTarget(_ raw: Range<Int>, _ head: inout RequestHead) throws(MessageError) {
-    let host = head.version == .http10 && !head.headers.contains(.host) ? nil : try soleHost(head)
+    let isHTTP10WithoutHost = head.version == .http10 && !head.headers.contains(.host)
+    let host = isHTTP10WithoutHost ? nil : try soleHost(head)
     head.query = nil
     head.setScheme(secure: false)
     let first = head.headers.bytes[raw.lowerBound]
-    // In origin-form, the `Host` header is validated later, when it becomes the authority.
+    // `Host` must be valid even if the target overrides it.
+    // In origin-form it is validated later, when it becomes the authority.
     if let host, first != ASCII.slash || head.method == .connect {
       _ = try AuthorityParts(head.headers.bytes.span.extracting(host))
     }
@@ -86,6 +88,7 @@ extension RequestParser {
     try setAuthority(authority, from: &head, isHostField: false)
   }
 
+  /// Splits the target in `raw` into path and query, and makes the path canonical.
   func setPath(_ raw: Range<Int>, _ head: inout RequestHead) throws(MessageError) {
     let received = head.headers.bytes
     let bytes = received.span

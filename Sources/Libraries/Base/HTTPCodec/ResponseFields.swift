@@ -34,6 +34,7 @@ public struct ResponseFields: Sendable {
       sawRegularField = true
       return try head.headers.addDecoded(field, name: name, value: value, limits: limits, allowUnderscores: true)
     }
+    // The only pseudo-field is one `:status` of three digits, before the regular fields. HTTP/2 has no 101 (RFC 9113 8.6).
     guard !sawRegularField, !hasStatus, field.kind == .status, value.count == 3, let status = Bytes.decimal(value, max: 999),
       status >= 100, status != 101
     else { throw MessageError(.malformedPseudoHeader) }
@@ -70,6 +71,8 @@ public struct ResponseFields: Sendable {
     return bodyBytes
   }
 
+  /// Sets `head.framing` by the rules in this type's description.
+  /// Returns the bytes that the body must have, or nil for any number.
   private func settleFraming(_ head: inout ResponseHead, answering method: HTTPMethod, ends: Bool) throws(MessageError)
     -> UInt64?
   {
@@ -88,6 +91,7 @@ public struct ResponseFields: Sendable {
     head.framing = try head.headers.decodedFraming(ends: ends)
     if case .length(let count) = head.framing { return count }
     if head.framing == .chunked { return nil }
+    // The body is empty: the stream has ended, or the Content-Length is 0.
     if ends {
       if !head.headers.contains(.contentLength) { head.framing = .length(0) }
     } else {

@@ -79,20 +79,21 @@ public struct ResponseParser: Sendable {
     head.headers.removeAll()
     head.headers.bytes.append(bytes.extracting(start..<(start + length)))
     head.receivedBytes = length
-    let fields = try statusLine(&head)
+    let fieldsStart = try statusLine(&head)
     try head.headers.parseFields(
-      from: fields, to: length, limit: limits.fields, allowUnderscores: true)
+      from: fieldsStart, to: length, limit: limits.fields, allowUnderscores: true)
     try settleFraming(&head, answering: method)
     return length
   }
 
   /// `HTTP-version SP status-code SP [reason-phrase] CRLF` (RFC 9112 4); a missing second blank is accepted.
+  /// Returns the offset at which the field lines begin.
   private func statusLine(_ head: inout ResponseHead) throws(MessageError) -> Int {
     let text = head.headers.bytes
     let bytes = text.span
     let malformed = MessageError(.malformedStatusLine, status: 502)
-    guard bytes.count >= 14, bytes[8] == ASCII.space, let version = httpVersion(bytes.extracting(0..<8)),
-      version.0 == 1
+    guard bytes.count >= 14, bytes[8] == ASCII.space, let (major, minor) = httpVersion(bytes.extracting(0..<8)),
+      major == 1
     else {
       throw malformed
     }
@@ -107,12 +108,13 @@ public struct ResponseParser: Sendable {
     let reasonStart = at
     at = bytes.firstNonValue(from: at, to: bytes.count)
     guard at + 1 < bytes.count, bytes[at] == ASCII.carriageReturn, bytes[at + 1] == ASCII.newline else { throw malformed }
-    head.version = version.1 == 0 ? .http10 : .http11
+    head.version = minor == 0 ? .http10 : .http11
     head.status = status
     head.reason = reasonStart..<at
     return at + 2
   }
 
+  /// Determines where the body ends (RFC 9112 6.3), and whether the connection can be reused afterwards.
   private func settleFraming(_ head: inout ResponseHead, answering method: HTTPMethod)
     throws(MessageError)
   {

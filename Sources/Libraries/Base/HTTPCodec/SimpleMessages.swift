@@ -93,6 +93,7 @@ public struct HTTPField: Hashable, Sendable {
 }
 
 extension [HTTPField] {
+  /// Appends the field lines, except the framing fields, which the caller writes. Returns false if a field is invalid.
   fileprivate func write(into output: inout [UInt8]) -> Bool {
     for field in self {
       let value = Array<UInt8>(field.value.utf8)

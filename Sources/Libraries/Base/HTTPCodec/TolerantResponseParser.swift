@@ -27,13 +27,16 @@ private struct LegacyHead: Sendable {
   }
 
   private mutating func append(_ line: Range<Int>, of bytes: Span<UInt8>) {
-    if line.lowerBound == 0 || line.isEmpty {
+    let isStatusLine = line.lowerBound == 0
+    if isStatusLine || line.isEmpty {
       repaired.append(bytes.extracting(line))
     } else if bytes[line.lowerBound] == ASCII.space || bytes[line.lowerBound] == ASCII.tab {
+      // A folded line continues the previous one, so replace that line's CRLF with a space.
       repaired.removeLast(2)
       repaired.append(ASCII.space)
       repaired.append(bytes.extracting(line.trimmingBlanks(in: bytes)))
     } else {
+      // Drop the blanks between the name and the colon.
       var colon = line.lowerBound
       while colon < line.upperBound, bytes[colon] != ASCII.colon { colon += 1 }
       repaired.append(bytes.extracting((line.lowerBound..<colon).trimmingBlanks(in: bytes)))

@@ -16,7 +16,8 @@ struct ConnectionShares<Source: Hashable, ID: Hashable> {
     var served: [ID] = []
 
     var count: Int { waiting.count + served.count }
-    /// The eviction order. Among equally large shares, the one with the oldest waiting connection goes first.
+    /// The share with the highest rank loses a connection first: the largest, and among equally large ones, the one with the
+    /// oldest waiting connection.
     var rank: (Int, UInt64) { (count, .max - (waiting.first?.serial ?? .max)) }
   }
 
@@ -37,13 +38,15 @@ struct ConnectionShares<Source: Hashable, ID: Hashable> {
   }
 
   func admission(from source: Source) -> Admission {
-    let own = shares[source] ?? Share()
-    if own.waiting.count >= waitingPerSourceMax, let oldest = own.waiting.first { return .replacing(oldest.id) }
-    if own.count >= perSourceMax { return own.waiting.first.map { .replacing($0.id) } ?? .refused }
+    let share = shares[source] ?? Share()
+    // A source at one of its own limits can replace only its own oldest waiting connection.
+    if share.waiting.count >= waitingPerSourceMax, let oldest = share.waiting.first { return .replacing(oldest.id) }
+    if share.count >= perSourceMax { return share.waiting.first.map { .replacing($0.id) } ?? .refused }
     guard sources.count >= connectionsMax, let largest = shares.values.max(by: { $0.rank < $1.rank }) else { return .granted }
+    // The server is full, so the largest share gives way. It loses a served connection only if that makes the shares more even.
     if let oldest = largest.waiting.first { return .replacing(oldest.id) }
-    if endsServed, largest.count > own.count + 1, let newest = largest.served.last { return .replacing(newest) }
-    return own.waiting.first.map { .replacing($0.id) } ?? .refused
+    if endsServed, largest.count > share.count + 1, let newest = largest.served.last { return .replacing(newest) }
+    return share.waiting.first.map { .replacing($0.id) } ?? .refused
   }
 
   mutating func add(_ id: ID, from source: Source) {

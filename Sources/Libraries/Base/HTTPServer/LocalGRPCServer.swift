@@ -138,6 +138,9 @@ private final class GRPCStream {
   private weak var connection: GRPCConnection?
   private var stream: HTTP2Stream?
   private var messages: GRPCMessages
+  /// The request bytes that have arrived and were not yet delivered as messages.
+  private var received = 0
+  /// Whether the response's head has been sent.
   private var hasBegun = false
   var exchange: GRPCExchange?
 
@@ -157,7 +160,6 @@ private final class GRPCStream {
     // A valid request has only a few bytes.
     if received > options.requestBytesMax + Self.prefixBytes { end(.invalidArgument, "the request is too long") }
   }
-  private var received = 0
 
   private func deliverMessages(limit: Int) {
     do throws(GRPCMessages.Failure) {
@@ -187,6 +189,7 @@ private final class GRPCStream {
     if stream.pending > connection.options.outputBytesMax { connection.close() }
   }
 
+  /// Sends the status: as trailers after messages, or in the response's head if there were none.
   func end(_ status: GRPCCode, _ words: String) {
     guard let stream, let connection else { return }
     self.stream = nil

@@ -37,6 +37,7 @@ struct FrameHead: Sendable {
   }
 
   @inline(__always) init(in bytes: Span<UInt8>, at start: Int) {
+    // Three bytes of length, one of kind, one of flags, and four of stream, whose highest bit is reserved.
     let word = bytes.word(at: start).byteSwapped
     length = Int(word >> 40)
     kind = Kind(rawValue: UInt8(truncatingIfNeeded: word >> 32)) ?? .unknown

@@ -48,6 +48,7 @@ struct FrameQueue: Sendable {
     return bytes.count - FrameHead.byteCount
   }
 
+  /// Fills in the frame head that `beginHeaders` left at `start`. A block that is too long for one frame is split instead.
   private mutating func endHeaders(from start: Int, stream: Int32, ends: Bool) {
     let length = bytes.count - start - FrameHead.byteCount
     let ending: FrameHead.Flags = ends ? .endStream : []

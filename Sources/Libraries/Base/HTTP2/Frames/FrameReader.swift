@@ -62,6 +62,7 @@ struct FrameReader: Sendable {
         remaining -= count
         position += count
         let isLast = remaining == 0
+        // The payload of a padded frame is one byte for the padding's length, the body, and the padding.
         if isLast { (phase, remaining) = head.has(.padded) ? (.padding, head.length - 1 - bodyLength) : (.head, 0) }
         return .body((position - count)..<position, isFirst: isFirst, isLast: isLast)
       case .preface, .padLength, .padding:

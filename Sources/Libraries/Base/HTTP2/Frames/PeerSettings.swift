@@ -12,7 +12,9 @@ enum Setting: UInt16, Sendable {
 
 /// The seconds of silence after which a calling node gives up its connection. Other peers ignore these settings.
 public struct PatienceSettings: Equatable, Sendable {
+  /// The time that applies now.
   public var present: UInt32
+  /// The time that replaces `present` once the service has another instance.
   public var withOtherInstance: UInt32
 
   public init(present: UInt32, withOtherInstance: UInt32) {
@@ -34,6 +36,7 @@ struct PeerSettings: Sendable {
 
   /// Takes the payload of a SETTINGS frame, and calls `limitTable` with each size of the HPACK table in it.
   mutating func apply(_ payload: Span<UInt8>, on role: HTTP2Role, limitTable: (Int) -> Void) throws(HTTP2Error) {
+    // The assumed limit of streams ends with the first SETTINGS. If these name no limit, there is none.
     if !hasArrived {
       hasArrived = true
       concurrentStreams = .max

@@ -132,6 +132,9 @@ public final class HTTP2Stream {
   }
 
   /// Moves the first pending bytes into a DATA frame.
+  ///
+  /// If the frame takes all pending bytes, `output` is empty and the buffer has room for the frame's head at its front, nothing
+  /// is copied: the head is put there, and the buffer is handed over by swapping it with `output`.
   @inline(__always) func send(_ head: FrameHead, into output: inout [UInt8], keepingUpTo limit: Int) {
     let handsOver = state.sendStart == FrameHead.byteCount && head.length == pending && output.isEmpty
     let copied = state.sendStart..<(state.sendStart + (handsOver ? 0 : head.length))
@@ -140,6 +143,7 @@ public final class HTTP2Stream {
       frame.write(head)
       frame.write(buffer.span.extracting(copied))
     }
+    // For a handover, `output` now holds only the frame's head.
     if handsOver {
       sendBuffer.replaceSubrange(output.indices, with: output)
       swap(&sendBuffer, &output)

@@ -84,6 +84,8 @@ struct MessageReader {
     do { try decoder.decode(block) { _, _, _ in } } catch { throw .violation(.compressionError) }
   }
 
+  /// Decodes a whole header block into the stream's request, response or trailers, whichever is due, and validates the result.
+  /// Throws only for errors of HPACK, which end the connection.
   mutating func read(_ block: Span<UInt8>, into stream: HTTP2Stream, as role: HTTP2Role, ends: Bool) throws(HTTP2Error)
     -> Section
   {

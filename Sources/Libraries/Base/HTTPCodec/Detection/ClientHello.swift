@@ -39,8 +39,8 @@ public struct ClientHello: Hashable, Sendable {
       message.append(bytes.extracting(start..<end))
       switch length(of: message) {
       case .failure: return .malformed
-      case .success(let wanted?) where message.count >= wanted:
-        guard let hello = try? ClientHello(message[4..<wanted]) else { return .malformed }
+      case .success(let messageBytes?) where message.count >= messageBytes:
+        guard let hello = try? ClientHello(message[4..<messageBytes]) else { return .malformed }
         return .complete(hello)
       case .success: break
       }
@@ -68,7 +68,8 @@ public struct ClientHello: Hashable, Sendable {
 
   private struct Refused: Error {}
 
-  /// Bytes of the message with its header; nil while the header is not whole.
+  /// Returns the bytes of the handshake message with its header, or nil while the header is not whole. The header has one byte
+  /// for the type, which is 1 for a ClientHello, and three for the length. Another type or too long a message is refused.
   private static func length(of message: [UInt8]) -> Result<Int?, Refused> {
     if let type = message.first, type != 1 { return .failure(Refused()) }
     guard message.count >= 4 else { return .success(nil) }
@@ -82,7 +83,7 @@ extension ClientHello {
   private init(_ body: ArraySlice<UInt8>) throws(ByteError) {
     var reader = ByteReader(body)
     let legacyVersion = try reader.uint16()
-    _ = try reader.bytes(count: 32)
+    _ = try reader.bytes(count: 32)  // the client's random
     let session = try reader.uint8()
     guard session <= 32 else { throw .malformed }
     _ = try reader.bytes(count: Int(session))

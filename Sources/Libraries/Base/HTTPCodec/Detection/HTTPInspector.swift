@@ -23,6 +23,7 @@ public enum HTTPInspector: Hashable, Sendable {
       self = .undecided
       return
     }
+    // TLS begins with a record of type 22, a handshake, and the major version 3.
     if bytes[0] == 22 {
       self = if bytes.count == 1 { .undecided } else if bytes[1] == 3 { .tls } else { .opaque }
     } else if Self.matchesPreface(bytes) {
@@ -54,6 +55,7 @@ public enum HTTPInspector: Hashable, Sendable {
     position = target
     while position < bytes.count, bytes[position] > ASCII.space, bytes[position] != ASCII.delete { position += 1 }
     guard position < bytes.count else {
+      // The bytes end within the target.
       if position < requestLineBytesMax { return .undecided }
       return bytes[target] == ASCII.slash ? .http1 : .opaque
     }

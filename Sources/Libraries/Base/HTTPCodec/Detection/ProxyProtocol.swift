@@ -105,16 +105,24 @@ extension ProxyProtocol {
 extension ProxyProtocol {
   private enum Family: UInt8 { case unspecified = 0x00, tcp4 = 0x11, tcp6 = 0x21, unixStream = 0x31 }
 
+  /// The byte that holds the version, 2, and the command.
+  private enum Command {
+    static let local: UInt8 = 0x20
+    static let proxy: UInt8 = 0x21
+  }
+
+  /// The fixed part of the header has 16 bytes: 12 for the signature, one each for the command and the family, and two for the
+  /// length of the payload. The payload holds the addresses, the ports and any TLVs.
   private static func readBinary(_ bytes: Span<UInt8>) -> Outcome {
     guard bytes.count > 12 else { return .needMore }
-    guard bytes[12] == ASCII.space || bytes[12] == ASCII.exclamationMark else { return .malformed }
+    guard bytes[12] == Command.local || bytes[12] == Command.proxy else { return .malformed }
     guard bytes.count >= 16 else { return .needMore }
     let length = Int(bytes[14]) << 8 | Int(bytes[15])
     // Check the length before waiting for the payload, to bound memory use.
     guard length <= payloadBytesMax, let family = Family(rawValue: bytes[13]) else { return .malformed }
     guard bytes.count >= 16 + length else { return .needMore }
     let whole = bytes.extracting(0..<(16 + length))
-    let isLocal = bytes[12] == ASCII.space
+    let isLocal = bytes[12] == Command.local
     guard let header = read(whole, family, isLocal: isLocal) else { return .malformed }
     return .complete(header, count: 16 + length)
   }
@@ -145,6 +153,7 @@ extension ProxyProtocol {
       destination: End(address: Array(destination), port: destinationPort))
   }
 
+  /// The types of TLV.
   private enum Addition { static let protocolName: UInt8 = 0x01, authority: UInt8 = 0x02, checksum: UInt8 = 0x03 }
 
   /// Whether the TLVs fill the rest of the header exactly, with valid text values and a correct checksum, if any.
@@ -190,7 +199,7 @@ extension ProxyProtocol {
   /// A version 2 header without addresses that says only which server is meant (PP2_TYPE_AUTHORITY).
   public static func header(naming authority: some Collection<UInt8>) -> [UInt8] {
     func length(_ count: Int) -> [UInt8] { [UInt8(truncatingIfNeeded: count >> 8), UInt8(truncatingIfNeeded: count)] }
-    var bytes = signature + [0x21, Family.unspecified.rawValue]
+    var bytes = signature + [Command.proxy, Family.unspecified.rawValue]
     bytes += length(3 + authority.count)
     bytes += [Addition.authority] + length(authority.count)
     bytes += authority
@@ -199,6 +208,7 @@ extension ProxyProtocol {
 
   /// Returns the server name from a header written by `header(naming:)`, or nil for any other header.
   public static func authority(namedBy header: ArraySlice<UInt8>) -> [UInt8]? {
+    // After the signature come four more bytes of the fixed part, and three for the TLV's type and length.
     let authority = header.dropFirst(signature.count + 7)
     return header.elementsEqual(Self.header(naming: authority)) ? Array(authority) : nil
   }
@@ -217,13 +227,13 @@ extension ProxyProtocol {
   private func writeBinary(into output: inout [UInt8]) {
     output.append(contentsOf: Self.signature)
     guard let (source, destination) = ends, source.address.count == destination.address.count else {
-      output.append(contentsOf: [0x20, Family.unspecified.rawValue, 0, 0])
+      output.append(contentsOf: [Command.local, Family.unspecified.rawValue, 0, 0])
       return
     }
     let isV6 = source.address.count == 16
     let family: Family = isV6 ? .tcp6 : .tcp4
     let addressBlockBytes: UInt8 = isV6 ? 36 : 12
-    output.append(contentsOf: [0x21, family.rawValue, 0, addressBlockBytes])
+    output.append(contentsOf: [Command.proxy, family.rawValue, 0, addressBlockBytes])
     output.append(contentsOf: source.address)
     output.append(contentsOf: destination.address)
     for port in [source.port, destination.port] {

@@ -15,6 +15,8 @@ public struct HPACKDecoder: Sendable {
     _ block: Span<UInt8>, _ take: (CheckedField, Span<UInt8>, Span<UInt8>) -> Void
   ) throws(HPACKError) {
     var position = 0
+    // The high bits of an item's first byte give its kind (RFC 7541 6): 1 is a field from the table, 01 a literal that enters
+    // the table, 001 a new size of the table, and 000 a literal that stays out of the table.
     while position < block.count, block[position] & 0xE0 == 0x20 {
       let capacity = try Self.integer(in: block, &position, prefix: 0x1F)
       guard capacity <= HPACKTable.capacityMax else { throw HPACKError() }
@@ -45,13 +47,16 @@ public struct HPACKDecoder: Sendable {
     }
   }
 
+  /// Reads a field whose value is spelled out (RFC 7541 6.2).
+  /// The name comes from the table, or is spelled out if its index is 0.
   private mutating func readLiteral(
     in block: Span<UInt8>, _ position: inout Int, isIndexed: Bool, _ take: (CheckedField, Span<UInt8>, Span<UInt8>) -> Void
   ) throws(HPACKError) {
     let isNeverIndexed = !isIndexed && block[position] >= 0x10
     let index = try Self.integer(in: block, &position, prefix: isIndexed ? 0x3F : 0x0F)
     if index > 0, !isIndexed, position < block.count, block[position] < 0x80 {
-      // Avoid a copy for this encoding, which is the usual one for values that change with each message.
+      // A name from the table with a value that is neither Huffman-coded nor to be indexed can be delivered without a copy.
+      // This encoding is the usual one for values that change with each message.
       let value = block.extracting(try Self.stringRange(in: block, &position))
       return try withEntry(index) { field, name, _ in
         var field = field
@@ -86,7 +91,8 @@ public struct HPACKDecoder: Sendable {
   private static func readString(in block: Span<UInt8>, _ position: inout Int, into text: inout [UInt8]) throws(HPACKError) {
     let start = position
     let string = block.extracting(try stringRange(in: block, &position))
-    guard block[start] >= 0x80 else { return text.append(string) }
+    let isHuffmanCoded = block[start] >= 0x80
+    guard isHuffmanCoded else { return text.append(string) }
     guard HuffmanCode.shared.decode(string, into: &text) else { throw HPACKError() }
   }
 

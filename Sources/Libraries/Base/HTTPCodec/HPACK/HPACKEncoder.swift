@@ -24,7 +24,7 @@ public struct HPACKEncoder: Sendable {
   private var table = HPACKTable()
   /// The number of the newest entry. Numbers wrap around, which does no harm: an entry is compared before it is used.
   private var newest: UInt8 = 0
-  /// Hash indexes into the dynamic table, by whole header and by name. Each bucket holds two entry numbers.
+  /// Hash indexes into the dynamic table, by whole header and by name. Each bucket holds two entry numbers, the newer first.
   private var byField: InlineArray<128, (UInt8, UInt8)> = InlineArray(repeating: (0, 0))
   private var byName: InlineArray<64, (UInt8, UInt8)> = InlineArray(repeating: (0, 0))
   /// Hash fingerprints of recently sent headers, used to detect a header that repeats.
@@ -53,10 +53,12 @@ public struct HPACKEncoder: Sendable {
       if head.wantsUpgrade {
         writeLiteral(Self.connect.span, nameIndex: StaticIndex.get, to: &output)
         if let name = head.headers.value(.upgrade) {
+          // A literal field with a new name: the byte 0, the name's length, and the name.
           output.write("\u{0}\u{9}:protocol")
           Self.write(string: bytes.extracting(name), to: &output)
         }
       } else if head.method == .get || head.method == .post {
+        // A first bit of 1 stands for a whole entry of the table, name and value (RFC 7541 6.1).
         output.write(0x80 | (head.method == .get ? StaticIndex.get : StaticIndex.post))
       } else {
         writeLiteral(bytes.extracting(head.methodName), nameIndex: StaticIndex.get, to: &output)
@@ -76,6 +78,7 @@ public struct HPACKEncoder: Sendable {
       if let index = StaticIndex.ofStatus(status) {
         output.write(0x80 | index)
       } else {
+        // The name from the table, and a literal value of three digits.
         output.write(StaticIndex.status)
         output.write(3)
         output.write(decimal: UInt64(min(max(status, 100), 999)))
@@ -104,6 +107,8 @@ public struct HPACKEncoder: Sendable {
     headers.bytes.count + headers.fields.count * fieldOverhead + sectionOverhead
   }
 
+  /// Tells the peer of a change of the table's size: first the smallest size since the last block, then the present one
+  /// (RFC 7541 4.2).
   @inline(__always) private mutating func beginSection(_ output: inout ByteCursor) {
     guard let smallest = smallestCapacity else { return }
     smallestCapacity = nil
@@ -138,6 +143,7 @@ public struct HPACKEncoder: Sendable {
 
   // MARK: Fields
 
+  /// Writes a field as its index if the dynamic table holds it, and as a literal otherwise.
   @inline(__always) private mutating func write(
     _ field: CheckedField, _ name: Span<UInt8>, _ value: Span<UInt8>, _ indexing: Indexing, to output: inout ByteCursor
   ) {
@@ -148,10 +154,12 @@ public struct HPACKEncoder: Sendable {
         return Self.write(index, prefix: 0x7F, pattern: 0x80, to: &output)
       }
     }
-    writeUnknown(field, name, value, indexing, hash: hash, to: &output)
+    writeNewField(field, name, value, indexing, hash: hash, to: &output)
   }
 
-  private mutating func writeUnknown(
+  /// Writes a field as a literal (RFC 7541 6.2). The field also enters the dynamic table if its name is in neither table or it
+  /// was sent recently, unless it is a secret or would fill most of the table.
+  private mutating func writeNewField(
     _ field: CheckedField, _ name: Span<UInt8>, _ value: Span<UInt8>, _ indexing: Indexing, hash: UInt64,
     to output: inout ByteCursor
   ) {
@@ -162,9 +170,9 @@ public struct HPACKEncoder: Sendable {
     // Index a new name at once, or a header whose values never repeat would send its name literally every time.
     var isInserted = nameIndex == nil
     if indexing == .ifRepeated {
-      let mark = UInt8(truncatingIfNeeded: hash >> 49)
-      if sentOnce[fieldSlot].0 == mark || sentOnce[fieldSlot].1 == mark { isInserted = true }
-      sentOnce[fieldSlot] = (mark, sentOnce[fieldSlot].0)
+      let fingerprint = UInt8(truncatingIfNeeded: hash >> 49)
+      if sentOnce[fieldSlot].0 == fingerprint || sentOnce[fieldSlot].1 == fingerprint { isInserted = true }
+      sentOnce[fieldSlot] = (fingerprint, sentOnce[fieldSlot].0)
     }
     if indexing == .never || name.count + value.count + HPACKTable.entryOverhead > table.capacity * 3 / 4 { isInserted = false }
 
@@ -239,7 +247,8 @@ public struct HPACKEncoder: Sendable {
     output.write(string)
   }
 
-  /// RFC 7541 5.1.
+  /// Writes an integer (RFC 7541 5.1).
+  /// `prefix` masks the bits that it may use of the first byte, and `pattern` fills the others.
   @inline(__always) private static func write(_ value: Int, prefix: UInt8, pattern: UInt8, to output: inout ByteCursor) {
     guard value >= Int(prefix) else { return output.write(pattern | UInt8(truncatingIfNeeded: value)) }
     output.write(pattern | prefix)

@@ -36,6 +36,7 @@ struct HuffmanCode: Sendable {
   /// A lookup table indexed by the next eight bits. An entry is symbol * 256 + code length, or 0 for a longer code.
   private var short: [UInt16] = Array(repeating: 0, count: 256)
 
+  /// Assigns consecutive codes to the symbols, by length and then by value. The extra length at the end closes `firsts`.
   private init() {
     var code = 0
     for length in 0...(Self.longest + 1) {
@@ -70,6 +71,7 @@ struct HuffmanCode: Sendable {
         output.write(UInt8(truncatingIfNeeded: bits >> count))
       }
     }
+    // Pad the last byte with ones.
     if count > 0 { output.write(UInt8(truncatingIfNeeded: bits << (8 - count) | 0xFF >> count)) }
   }
 
@@ -93,6 +95,7 @@ struct HuffmanCode: Sendable {
           count &+= 8
           next &+= 1
         }
+        // The text ends properly if only padding is left: fewer than eight bits, all of them ones.
         if count < 8, bits == ~(UInt64.max &>> count) { return true }
       }
       let found = Int(short[Int(bits &>> 56)])
@@ -104,6 +107,7 @@ struct HuffmanCode: Sendable {
     }
   }
 
+  /// Decodes a code of more than eight bits from the highest of `bits`, by trying each length in turn.
   private func longSymbol(_ bits: UInt64) -> (symbol: Int, length: Int) {
     for length in 9...Self.longest {
       let place = firsts[length].place + Int(bits >> (64 - length)) - firsts[length].code
