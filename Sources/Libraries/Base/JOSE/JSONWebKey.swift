@@ -26,9 +26,9 @@ public struct JSONWebKey: Sendable {
     id = value["kid"]?.string.flatMap { $0.isEmpty ? nil : $0 }
     if let use = value["use"]?.string, !Self.usesForSignatures.contains(use) { return nil }
     if let operations = value["key_ops"]?.array, !operations.contains(.string("verify")) { return nil }
-    let written = value["alg"]?.string
-    algorithm = written.flatMap(SignatureAlgorithm.init(rawValue:))
-    if written != nil && algorithm == nil { return nil }
+    let algorithmName = value["alg"]?.string
+    algorithm = algorithmName.flatMap(SignatureAlgorithm.init(rawValue:))
+    if algorithmName != nil && algorithm == nil { return nil }
     func bytes(_ name: String) -> [UInt8]? { value[name]?.string.flatMap(Base64.decode(anyForm:)) }
     switch value["kty"]?.string {
     case "RSA":
@@ -36,8 +36,11 @@ public struct JSONWebKey: Sendable {
       else { return nil }
       material = .rsa(key)
     case "EC":
-      let curves: [String: (SignatureAlgorithm, Int)] = ["P-256": (.es256, 32), "P-384": (.es384, 48), "P-521": (.es512, 66)]
-      let name = value["crv"]?.string ?? curves.first { $0.value.0.rawValue == written }?.key ?? "P-256"
+      let curves: [String: (algorithm: SignatureAlgorithm, half: Int)] = [
+        "P-256": (.es256, 32), "P-384": (.es384, 48), "P-521": (.es512, 66),
+      ]
+      // A key that names no curve gets the curve of its algorithm, or else P-256.
+      let name = value["crv"]?.string ?? curves.first { $0.value.algorithm.rawValue == algorithmName }?.key ?? "P-256"
       guard let (algorithm, half) = curves[name], let x = Self.number(bytes("x"), in: half),
         let y = Self.number(bytes("y"), in: half), let key = PublicKey.elliptic(curve: name, x: x, y: y)
       else { return nil }
@@ -60,10 +63,10 @@ public struct JSONWebKey: Sendable {
 
   /// Whether a signature of this kind can be checked with this key. The key decides, not the token.
   public func canVerify(_ algorithm: SignatureAlgorithm) -> Bool {
-    if let own = self.algorithm, own != algorithm { return false }
+    if let declared = self.algorithm, declared != algorithm { return false }
     switch (material, algorithm) {
     case (.rsa, .rs256), (.rsa, .rs384), (.rsa, .rs512), (.rsa, .ps256), (.rsa, .ps384), (.rsa, .ps512): return true
-    case (.elliptic(_, let own, _), _): return own == algorithm
+    case (.elliptic(_, let curveAlgorithm, _), _): return curveAlgorithm == algorithm
     case (.edwards, .edDSA): return true
     case (.secret, .hs256), (.secret, .hs384), (.secret, .hs512): return true
     default: return false
@@ -90,6 +93,7 @@ public struct JSONWebKey: Sendable {
 /// The keys of an issuer.
 public final class JSONWebKeySet: Sendable, Equatable {
   public let keys: [JSONWebKey]
+  /// The set as JSON, including the keys that cannot verify signatures.
   private let written: JSONValue
   /// Caches the keys decoded from DER, for reuse by the next version of this set.
   private let decoded: [[UInt8]: Decoded]
@@ -136,11 +140,11 @@ public final class JSONWebKeySet: Sendable, Equatable {
     var keys: [JSONWebKey?] = []
     var decoded: [[UInt8]: Decoded] = Dictionary(minimumCapacity: publicKeys.count)
     for encoded in publicKeys {
-      guard let one = old?.decoded[encoded] ?? Decoded(encoded), decoded.updateValue(one, forKey: encoded) == nil else {
-        continue
-      }
-      values.append(one.written)
-      keys.append(one.key)
+      guard let entry = old?.decoded[encoded] ?? Decoded(encoded) else { continue }
+      let isDuplicate = decoded.updateValue(entry, forKey: encoded) != nil
+      if isDuplicate { continue }
+      values.append(entry.written)
+      keys.append(entry.key)
     }
     for value in others where !values.contains(value) {
       values.append(value)

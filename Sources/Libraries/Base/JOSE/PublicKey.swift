@@ -21,6 +21,7 @@ final class PublicKey: @unchecked Sendable {
 
   /// - Parameter curve: `P-256`, `P-384` or `P-521`.
   static func elliptic(curve: String, x: [UInt8], y: [UInt8]) -> PublicKey? {
+    // The leading 4 marks an uncompressed point (SEC 1, 2.3.3).
     let point = [4] + x + y
     return cossl_ec_public_key(curve, point, point.count).map(PublicKey.init)
   }

@@ -28,10 +28,10 @@ public struct HTTPURL: Hashable, Comparable, Sendable, CustomStringConvertible {
     guard isSecure || (scheme == "http" && !onlySecure), rest.hasPrefix("://") else {
       throw NameError("'\(text.prefix(80))' is not an \(onlySecure ? "https" : "http or https") URL")
     }
-    let after = rest.dropFirst(3)
-    let authority = after.utf8.prefix { $0 != ASCII.slash && $0 != ASCII.questionMark && $0 != ASCII.hash }
+    let authorityAndTarget = rest.dropFirst(3)
+    let authority = authorityAndTarget.utf8.prefix { $0 != ASCII.slash && $0 != ASCII.questionMark && $0 != ASCII.hash }
     (host, isAddress, port) = try Self.authority(Substring(authority), defaultPort: isSecure ? 443 : 80)
-    target = try Self.target(String(after[authority.endIndex...]))
+    target = try Self.target(String(authorityAndTarget[authority.endIndex...]))
   }
 
   private init(_ base: HTTPURL, target: String) {
@@ -53,6 +53,7 @@ public struct HTTPURL: Hashable, Comparable, Sendable, CustomStringConvertible {
     if reference.hasPrefix("//") { reference = (isSecure ? "https:" : "http:") + reference }
     let scheme = reference.prefix { $0 != "/" && $0 != "?" }
     if scheme.contains(":") {
+      // The location is absolute. Its origin reaches over the two slashes to the end of the authority.
       let end = reference[scheme.endIndex...].dropFirst(2).prefix { $0 != "/" && $0 != "?" }.endIndex
       origin = try HTTPURL(parsing: String(reference[..<end]), onlySecure: isSecure)
       reference = reference[end...]
@@ -66,9 +67,10 @@ public struct HTTPURL: Hashable, Comparable, Sendable, CustomStringConvertible {
   /// Resolves a relative reference, which has no leading slash, against this URL's path.
   private func merged(with reference: Substring) -> Substring {
     let path = reference.prefix { $0 != "?" }
-    let own = target.prefix { $0 != "?" }
-    if path.isEmpty { return reference.isEmpty ? target[...] : own + reference }
-    var segments = own.split(separator: "/", omittingEmptySubsequences: false).dropFirst().dropLast()
+    let basePath = target.prefix { $0 != "?" }
+    if path.isEmpty { return reference.isEmpty ? target[...] : basePath + reference }
+    // Begin with the base's directory: drop the empty piece before the leading slash, and the last segment.
+    var segments = basePath.split(separator: "/", omittingEmptySubsequences: false).dropFirst().dropLast()
     let added = path.split(separator: "/", omittingEmptySubsequences: false)
     for segment in added where segment != "." {
       if segment == ".." { _ = segments.popLast() } else { segments.append(segment) }

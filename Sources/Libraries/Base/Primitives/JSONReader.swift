@@ -139,6 +139,7 @@ public struct JSONReader {
   private mutating func number() throws(JSONError) -> Event {
     if following == ASCII.hyphen { position += 1 }
     let whole = digits()
+    // The integer part needs a digit, and may begin with 0 only if that is its only digit.
     guard whole > 0, whole == 1 || bytes[position - whole] != ASCII.zero else { throw problem("not a number") }
     if following == ASCII.dot {
       position += 1
@@ -197,13 +198,13 @@ public struct JSONReader {
     guard let byte = following else { throw problem("the text ends within a string") }
     position += 1
     switch byte {
-    case 0x22, 0x5C, 0x2F: return Unicode.Scalar(byte)
+    case ASCII.quote, ASCII.backslash, ASCII.slash: return Unicode.Scalar(byte)
     case UInt8(ascii: "b"): return "\u{8}"
     case ASCII.lowerF: return "\u{C}"
     case UInt8(ascii: "n"): return "\n"
     case UInt8(ascii: "r"): return "\r"
     case UInt8(ascii: "t"): return "\t"
-    case 0x75: return try escapedScalar()
+    case UInt8(ascii: "u"): return try escapedScalar()
     default: throw problem("an escape that JSON does not have")
     }
   }

@@ -68,6 +68,7 @@ public struct PEMText: Sendable {
     return used.firstIndex { !$0.isWhole }.map { .damaged(kind, number: $0 + 1) }
   }
 
+  /// Reads one line, which may hold several markers and runs of digits. `open` is the block that has begun and not yet ended.
   private mutating func read(_ line: ArraySlice<UInt8>, into open: inout Block?) {
     var rest: ArraySlice<UInt8> = line
     while !rest.isEmpty {

@@ -25,6 +25,7 @@ public enum SavedText {
   private static func fromUTF16(_ bytes: ArraySlice<UInt8>, isBigEndian: Bool) throws(SavedTextError) -> [UInt8] {
     var text: [UInt8] = []
     text.reserveCapacity(bytes.count / 2)
+    // The first half of a surrogate pair, while its second half is awaited. A half out of place ends the loop.
     var high: UInt32?
     var index = bytes.startIndex
     while index + 1 < bytes.endIndex {

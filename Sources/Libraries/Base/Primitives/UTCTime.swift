@@ -22,7 +22,8 @@ public enum UTCTime {
     let days = max(0, seconds) / 86_400
     let (year, month, day) = civil(daysSince1970: days)
     let clock = text(seconds: Int64(seconds)).dropLast().suffix(8)
-    return "\(weekdays[(days + 4) % 7]), \(day < 10 ? "0" : "")\(day) \(months[month - 1]) \(year) \(clock) GMT"
+    let weekday = weekdays[(days + 4) % 7]  // 1970-01-01 was a Thursday.
+    return "\(weekday), \(day < 10 ? "0" : "")\(day) \(months[month - 1]) \(year) \(clock) GMT"
   }
 
   /// Appends `2026-08-22T10:00:00.123Z` for milliseconds since 1970-01-01 UTC. Years beyond 9999 are shown as 9999-12-31.

@@ -73,6 +73,7 @@ public struct ProtobufWriter: Sendable {
       bytes[start - 1] = UInt8(truncatingIfNeeded: count)
       return
     }
+    // The reserved byte takes the low seven bits of the length. The varint's further bytes are inserted after it.
     bytes[start - 1] = UInt8(truncatingIfNeeded: count) | 0x80
     if count < 0x4000 { return bytes.insert(UInt8(truncatingIfNeeded: count >> 7), at: start) }
     var length = ProtobufWriter()

@@ -69,6 +69,8 @@ public struct HostRoots: Sendable, Equatable {
     path.utf8.first == ASCII.slash ? sockets.place(of: path) : nil
   }
 
+  /// Returns an `O_PATH` descriptor for the file, and throws `EXDEV` if a link leads out of the root of `place`.
+  /// Without a place, `path` lies below no root and is resolved without that check.
   private static func locate(_ place: PathRoots.Place?, or path: String) throws(SystemError) -> Int32 {
     // Follow symbolic links in the root's own path, because the administrator controls them.
     let root = open(place?.root ?? path, pathOnly | O_CLOEXEC)
@@ -77,13 +79,13 @@ public struct HostRoots: Sendable, Equatable {
     defer { close(root) }
     let result = cl_locate_beneath(root, rest)
     // `openat2` is missing before Linux 5.6 and under systemd's `RestrictSUIDSGID`. Then check the file's resolved path.
-    let isMissing = result == -ENOSYS || result == -EPERM
-    // `openat2` refuses every absolute link, also one that stays inside.
-    guard isMissing || result == -EXDEV else { return try SystemError.check(result, "find \(path)") }
+    let lacksOpenat2 = result == -ENOSYS || result == -EPERM
+    // `openat2` refuses every absolute link, also one that stays inside, so check the resolved path after `EXDEV` too.
+    guard lacksOpenat2 || result == -EXDEV else { return try SystemError.check(result, "find \(path)") }
     let found = openat(root, rest, pathOnly | O_CLOEXEC)
-    guard found >= 0 else { throw SystemError("find \(path)", code: isMissing ? errno : EXDEV) }
+    guard found >= 0 else { throw SystemError("find \(path)", code: lacksOpenat2 ? errno : EXDEV) }
     let inside = relativePath(of: found, below: root)
-    if isMissing, inside != nil { return found }
+    if lacksOpenat2, inside != nil { return found }
     close(found)
     guard let inside else { throw SystemError("find \(path)", code: EXDEV) }
     // The resolved path could be forged by a link into another mount namespace, so have the kernel check it again.

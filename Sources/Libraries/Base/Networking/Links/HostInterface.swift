@@ -39,13 +39,14 @@ public struct HostInterface: Hashable, Sendable {
       if type == newLink, let interface = HostInterface(link: body) {
         interfaces[interface.index] = interface
       } else if type == newAddress, let address = address(body) {
-        interfaces[Netlink.long(body.dropFirst(4))]?.addresses.append(address)
+        let interfaceIndex = Netlink.long(body.dropFirst(4))
+        interfaces[interfaceIndex]?.addresses.append(address)
       }
     }
     return interfaces.values.sorted { $0.index < $1.index }
   }
 
-  /// `ifinfomsg` and its attributes.
+  /// Reads an `ifinfomsg`: the hardware type is at offset 2, the index at 4, the flags at 8, and the attributes begin at 16.
   private init?(link body: ArraySlice<UInt8>) {
     guard body.count >= 16, let text = Netlink.value(at: [Self.nameAttribute], in: body.dropFirst(16)) else { return nil }
     let flags = Netlink.long(body.dropFirst(8))
@@ -59,14 +60,15 @@ public struct HostInterface: Hashable, Sendable {
     isRunning = flags & Self.upWithCarrier == Self.upWithCarrier
   }
 
-  /// `ifaddrmsg` and its attributes.
+  /// Reads an `ifaddrmsg`: the prefix length is at offset 1, and the attributes begin at 8.
   private static func address(_ body: ArraySlice<UInt8>) -> Address? {
     let attributes = body.dropFirst(8)
     guard let bytes = Netlink.value(at: [localAttribute], in: attributes) ?? Netlink.value(at: [peerAttribute], in: attributes),
       let text = AddressForm.text(of: Array(bytes)), let block = AddressBlock("\(text)/\(body[body.startIndex + 1])")
     else { return nil }
     let life = Netlink.value(at: [lifeAttribute], in: attributes) ?? []
-    let expires = life.count >= 8 && Netlink.long(life) == 0 && Netlink.long(life.dropFirst(4)) != .max
-    return Address(block: block, isTransient: expires && block.bits == bytes.count * 8)
+    // The attribute holds the preferred lifetime, where 0 means deprecated, and the valid one, where `.max` means for ever.
+    let isDeprecatedAndExpires = life.count >= 8 && Netlink.long(life) == 0 && Netlink.long(life.dropFirst(4)) != .max
+    return Address(block: block, isTransient: isDeprecatedAndExpires && block.bits == bytes.count * 8)
   }
 }

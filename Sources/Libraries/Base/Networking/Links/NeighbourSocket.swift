@@ -19,8 +19,13 @@ public final class NeighbourSocket {
 
   /// Classic BPF that passes ICMPv6 of the types 135 and 136 only: the socket would get a copy of all IPv6 traffic.
   private static let discoveryFilter: [(code: UInt16, ifTrue: UInt8, ifFalse: UInt8, value: UInt32)] = [
-    (0x30, 0, 0, 6), (0x15, 0, 4, 58), (0x30, 0, 0, 40), (0x15, 1, 0, 135), (0x15, 0, 1, 136),
-    (0x06, 0, 0, UInt32(packetBytesMax)), (0x06, 0, 0, 0),
+    (0x30, 0, 0, 6),  // Load the IPv6 header's next-header byte.
+    (0x15, 0, 4, 58),  // Unless it is ICMPv6, drop.
+    (0x30, 0, 0, 40),  // Load the ICMPv6 type.
+    (0x15, 1, 0, 135),  // If it is a neighbour solicitation, pass.
+    (0x15, 0, 1, 136),  // Unless it is a neighbour advertisement, drop.
+    (0x06, 0, 0, UInt32(packetBytesMax)),  // Pass.
+    (0x06, 0, 0, 0),  // Drop.
   ]
 
   public init(interface: UInt32, isV6: Bool) throws(SystemError) {
@@ -45,6 +50,7 @@ public final class NeighbourSocket {
 
   /// Lets the interface pass frames for an Ethernet multicast address, as long as the socket is open.
   public func join(_ group: [UInt8]) {
+    // A `packet_mreq`: the interface, the type (0 is multicast), the address's length, and the address padded to eight bytes.
     let request = Netlink.bytes(interface) + Netlink.bytes(UInt16(0)) + Netlink.bytes(UInt16(6)) + group + [0, 0]
     _ = setsockopt(descriptor, Self.packetLevel, Self.addMembership, request, socklen_t(request.count))
   }
@@ -66,7 +72,9 @@ public final class NeighbourSocket {
     }
     // The error of an interface that went down is reported once, before the packets that came later.
     guard count >= 0 else { return errno == ENETDOWN ? ([], []) : nil }
-    return (sender[10] == Self.forOtherHost ? [] : Array(packet[..<count]), Array(sender[12..<18]))
+    // In a `sockaddr_ll`, the packet's type is at offset 10 and the hardware address at 12.
+    let isForOtherHost = sender[10] == Self.forOtherHost
+    return (isForOtherHost ? [] : Array(packet[..<count]), Array(sender[12..<18]))
   }
 
   /// Calls `body` with a `sockaddr_ll` for the hardware address.

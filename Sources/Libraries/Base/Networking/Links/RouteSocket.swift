@@ -43,6 +43,8 @@ public final class RouteSocket {
   /// Adds an address that the kernel removes after `life`, or renews it. It is deprecated, so that the host makes no calls from it,
   /// and skips duplicate address detection, during which it would not answer.
   public func add(_ address: IPAddress, to interface: UInt32, life: Duration) throws(SystemError) {
+    // An `ifa_cacheinfo`: a preferred lifetime of 0, which deprecates the address, the valid lifetime, and two unused
+    // timestamps.
     let seconds = Netlink.bytes(UInt32(0)) + Netlink.bytes(UInt32(life.components.seconds)) + Netlink.bytes(UInt64(0))
     var body = Self.body(address, interface) + Netlink.attribute(HostInterface.lifeAttribute, seconds)
     if address.isV6 {
@@ -55,6 +57,7 @@ public final class RouteSocket {
     _ = try ask(Self.deleteAddress, Self.acknowledge, Self.body(address, interface), to: "remove \(address)")
   }
 
+  /// Builds an `ifaddrmsg` for a single-host address: family, prefix length, flags, scope and interface, then the attributes.
   private static func body(_ address: IPAddress, _ interface: UInt32) -> [UInt8] {
     let bytes = address.bytes
     let head: [UInt8] = [UInt8(address.isV6 ? AF_INET6 : AF_INET), UInt8(bytes.count * 8), 0, 0] + Netlink.bytes(interface)
@@ -82,6 +85,8 @@ public final class RouteSocket {
     }
   }
 
+  /// Splits netlink messages. A header has the length at offset 0, the type at 4 and the sequence number at 8, and each message
+  /// is padded to a multiple of four bytes.
   static func messages(in bytes: ArraySlice<UInt8>) -> [(type: UInt16, sequence: UInt32, body: ArraySlice<UInt8>)] {
     var found: [(type: UInt16, sequence: UInt32, body: ArraySlice<UInt8>)] = []
     var rest = bytes

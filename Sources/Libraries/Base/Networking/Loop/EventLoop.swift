@@ -132,12 +132,12 @@ public final class EventLoop: SerialExecutor, @unchecked Sendable {
   public func isIsolatingCurrentContext() -> Bool? { isOnLoop }
 
   private func submit(_ job: Job) {
-    let wake = inbox.withLock { inbox in
+    let wasWaiting = inbox.withLock { inbox in
       inbox.jobs.append(job)
       defer { inbox.waiting = false }
       return inbox.waiting
     }
-    if wake, !isOnLoop { wakeUp() }
+    if wasWaiting, !isOnLoop { wakeUp() }
   }
 
   private func wakeUp() {
@@ -244,11 +244,12 @@ public final class EventLoop: SerialExecutor, @unchecked Sendable {
   /// How long to wait: not at all when there is work, else until the next timer (−1: for ever).
   private func waitMilliseconds() -> Int32 {
     guard nextJob >= jobs.count, turnEnds.isEmpty else { return 0 }
-    let idle = inbox.withLock { inbox in
+    // If the inbox is empty, tell posters under the same lock that they have to wake the loop from now on.
+    let isInboxEmpty = inbox.withLock { inbox in
       inbox.waiting = inbox.jobs.isEmpty
       return inbox.waiting
     }
-    guard idle else { return 0 }
+    guard isInboxEmpty else { return 0 }
     guard let deadline = timers.nextDeadline else { return -1 }
     let rest = (deadline - Self.monotonicNow()).nanosecondsClamped
     return rest <= 0 ? 0 : Int32(clamping: (rest + 999_999) / 1_000_000)

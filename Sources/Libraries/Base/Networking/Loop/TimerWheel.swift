@@ -24,11 +24,13 @@ struct TimerWheel {
   /// The list of timers that are due and not yet handed out.
   private static let due = levels * slotsPerLevel
 
+  /// One timer. Links are indices into `nodes`, and -1 means none.
   private struct Node {
     var generation: UInt32 = 0
     var list: Int32 = -1
     var previous: Int32 = -1
     var next: Int32 = -1
+    /// The tick at which the timer is due.
     var when: UInt64 = 0
     var handler: (any TimerHandler)?
   }
@@ -41,7 +43,9 @@ struct TimerWheel {
 
   private var nodes = ContiguousArray<Node>()
   private var free = ContiguousArray<Int32>()
+  /// One list for each slot, at index `level * 64 + slot`, followed by the list `due`.
   private var lists = ContiguousArray<List>(repeating: List(), count: due + 1)
+  /// For each level, the bitmap of its non-empty slots.
   private var occupied = ContiguousArray<UInt64>(repeating: 0, count: levels)
   /// The tick up to which expired timers have been processed.
   private var elapsed: UInt64 = 0
@@ -97,7 +101,8 @@ struct TimerWheel {
     if lists[Self.due].first >= 0 { return .zero }
     guard let (list, begin) = nextSlot() else { return nil }
     // A slot cascades only when its first timer is due, except in the top level, which also holds far-future timers.
-    let start = list < Self.due - Self.slotsPerLevel ? max(begin, lists[list].earliest) : begin
+    let isBelowTopLevel = list < Self.due - Self.slotsPerLevel
+    let start = isBelowTopLevel ? max(begin, lists[list].earliest) : begin
     let (nanoseconds, overflow) = start.multipliedReportingOverflow(by: Self.tick)
     return overflow ? .distantFuture : Instant(nanoseconds: nanoseconds)
   }
@@ -135,6 +140,7 @@ struct TimerWheel {
   /// Puts a node into the slot of its tick; one that is already past gets the next tick.
   private mutating func place(_ index: Int32) {
     let when = min(max(nodes[Int(index)].when, elapsed + 1), elapsed + Self.span - 1)
+    // Each level covers six bits of a tick. The highest bit in which `when` differs from the present selects the level.
     let differing = min((elapsed ^ when) | 63, Self.span - 1)
     let level = (63 - differing.leadingZeroBitCount) / 6
     let slot = Int((when >> UInt64(level * 6)) & 63)
@@ -159,6 +165,7 @@ struct TimerWheel {
     if node.previous >= 0 { nodes[Int(node.previous)].next = node.next } else { lists[list].first = node.next }
     if node.next >= 0 { nodes[Int(node.next)].previous = node.previous } else { lists[list].last = node.previous }
     let first = Int(lists[list].first)
+    // With at most one timer left, the list's earliest tick is known exactly. Otherwise the old value remains a lower bound.
     if first == lists[list].last { lists[list].earliest = first < 0 ? .max : nodes[first].when }
     if list < Self.due, first < 0 { occupied[list / 64] &= ~(1 << UInt64(list % 64)) }
     nodes[Int(index)].handler = nil

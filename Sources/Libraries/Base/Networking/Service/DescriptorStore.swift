@@ -17,7 +17,9 @@ public final class DescriptorStore: Sendable {
     var phase = Phase.inactive
     /// Descriptors inherited from the previous process and not yet claimed, by group and name. The store owns them.
     var inherited: [String: [String: Int32]] = [:]
+    /// The descriptors in use by this process, by name. Their users own them.
     var kept: [String: Int32] = [:]
+    /// The label under which systemd holds each descriptor: its name, or a shorter alias.
     var labels = StoreLabels()
 
     mutating func takeInherited(_ name: String) -> Int32? { inherited[group(of: name)]?.removeValue(forKey: name) }

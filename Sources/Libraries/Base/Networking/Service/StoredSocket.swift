@@ -3,6 +3,7 @@ import Glibc
 import Primitives
 
 /// How bound sockets are named in the descriptor store: type, address and inode, as several sockets may share an address.
+/// For example, `stream-7f000001.8080-41235` listens at 127.0.0.1:8080 and has the inode 41235.
 public enum StoredSocket: String, CaseIterable, Sendable {
   case stream, datagram
 

@@ -30,7 +30,9 @@ public final class ConntrackTable {
 
   /// - Parameter receiver: the socket at which the datagram has arrived.
   public func originalDestination(ofDatagramFrom sender: SocketAddress, to receiver: SocketAddress) -> SocketAddress? {
+    // Look the flow up by its reply direction, from the receiver to the sender. Its original direction then has the answer.
     guard let from = receiver.ip, let fromPort = receiver.port, let to = sender.ip, let toPort = sender.port else { return nil }
+    // The attribute types of the two addresses: `CTA_IP_V6_SRC` and `CTA_IP_V6_DST`, or those for IPv4.
     let (source, destination): (UInt16, UInt16) = from.isV6 ? (3, 4) : (1, 2)
     let addresses = Netlink.attribute(source, from.bytes) + Netlink.attribute(destination, to.bytes)
     var ports = Netlink.attribute(Self.protocolNumber, [UInt8(IPPROTO_UDP)])

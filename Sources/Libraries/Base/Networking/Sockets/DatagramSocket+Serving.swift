@@ -42,9 +42,9 @@ extension DatagramSocket {
     if count < 0 { return count == -Int(ECONNREFUSED) ? .ignored : .none }
     let length = socklen_t(MemoryLayout<sockaddr_storage>.size)
     guard let client = SocketAddress(sender, length: length), client.port != 0,
-      let own = SocketAddress(local, length: length)?.ip
+      let localIP = SocketAddress(local, length: length)?.ip
     else { return .ignored }
-    return .datagram(count: count, DatagramPath(client: client, local: .ip(own, port: address.port ?? 0)))
+    return .datagram(count: count, DatagramPath(client: client, local: .ip(localIP, port: address.port ?? 0)))
   }
 
   /// Sends a datagram to the client, from the address that the client called. Returns false if it could not be sent.

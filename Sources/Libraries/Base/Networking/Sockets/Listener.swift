@@ -111,6 +111,7 @@ public struct Listener: ~Copyable {
     var status = stat()
     guard lstat(path, &status) == 0 else { return }
     guard status.st_mode & S_IFMT == S_IFSOCK else { throw SystemError("listen on \(address)", code: EEXIST) }
+    // The file is stale only if connecting is refused or finds no file. A success or a full backlog shows a live listener.
     do throws(SystemError) {
       let probe = try Socket.connect(to: address)
       if probe.pendingError == 0 { throw SystemError("listen on \(address)", code: EADDRINUSE) }

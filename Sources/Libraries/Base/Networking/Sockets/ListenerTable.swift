@@ -60,6 +60,8 @@ public final class ListenerTable: Sendable {
     }
   }
 
+  /// Lists the listeners of one address family. The request is a netlink header and an `inet_diag_req_v2`, which selects TCP
+  /// sockets by a bit mask of states and by their port.
   private func dump(_ family: Int32, _ port: UInt16, _ buffer: inout [UInt8]) -> [Entry]? {
     var request = Netlink.bytes(UInt32(Self.requestBytes)) + Netlink.bytes(Self.byFamily) + Netlink.bytes(Self.dumpRequest)
     request += Netlink.bytes(UInt64(0)) + [UInt8(family), UInt8(IPPROTO_TCP), 0, 0]
@@ -74,7 +76,11 @@ public final class ListenerTable: Sendable {
         let length = max(Self.headerBytes, Int(Netlink.long(rest)))
         let type = Netlink.word(rest.dropFirst(4))
         let body = rest.prefix(length).dropFirst(Self.headerBytes)
-        if type != Self.byFamily { return type == Self.done && body.allSatisfy { $0 == 0 } ? found : nil }
+        if type != Self.byFamily {
+          // Any other message ends the dump. The body of `done` is an error code.
+          let isComplete = type == Self.done && body.allSatisfy { $0 == 0 }
+          return isComplete ? found : nil
+        }
         if let entry = Self.entry(body) { found.append(entry) }
         rest = rest.dropFirst((length + 3) & ~3)
       }
@@ -82,7 +88,8 @@ public final class ListenerTable: Sendable {
     return nil
   }
 
-  /// Reads an `inet_diag_msg` and its attributes.
+  /// Reads an `inet_diag_msg` and its attributes. The family is at offset 0, the port at 4, the address at 8, the interface at
+  /// 40 and the user at 64.
   private static func entry(_ message: ArraySlice<UInt8>) -> Entry? {
     guard message.count >= entryBytes,
       let address = IPAddress(bytes: Array(message.dropFirst(8).prefix(message.first == UInt8(AF_INET) ? 4 : 16)))

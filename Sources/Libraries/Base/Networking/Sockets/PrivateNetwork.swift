@@ -31,6 +31,7 @@ public final class PrivateNetwork: Sendable {
   public let listeners: ListenerTable?
   public let clientAddresses = TransparentDialer()
   private let interfaces: Mutex<ContainerInterfaces?>
+  /// The helper process that creates sockets inside the namespace, and the name of its Unix socket.
   private let maker: (name: String, process: Int32)
   /// Stream sockets of the application's address family.
   private let pool: SocketPool
@@ -52,8 +53,9 @@ public final class PrivateNetwork: Sendable {
     let operation = "take over the network of process \(process)"
     let connection = try Self.connect(toMaker: name, process)
     var listening: [UInt16: Int32] = [:]
-    var others: [Int32] = []
+    var queueSockets: [Int32] = []
     var table: ListenerTable?
+    // Ask for the helper's bound sockets, and sort them by kind: listeners, the `ListenerTable`'s socket, and the `SYNQueue`'s.
     _ = SocketPool.send(0, to: connection.descriptor)
     for descriptor in SocketPool.receive(connection.descriptor, within: SocketLimits.privateNetworkTimeout) ?? [] {
       if let port = Socket.address(descriptor, getsockname)?.port {
@@ -61,15 +63,15 @@ public final class PrivateNetwork: Sendable {
       } else if Self.netlinkProtocol(of: descriptor) == ListenerTable.netlinkProtocol {
         table = ListenerTable(adopting: descriptor)
       } else {
-        others.append(descriptor)
+        queueSockets.append(descriptor)
       }
     }
     guard listening[Port.calls[0]] != nil else {
-      for descriptor in listening.values + others { close(descriptor) }
+      for descriptor in listening.values + queueSockets { close(descriptor) }
       throw SystemError(operation, code: EPROTO)
     }
-    for descriptor in others.dropFirst() { close(descriptor) }
-    netlink = others.first
+    for descriptor in queueSockets.dropFirst() { close(descriptor) }
+    netlink = queueSockets.first
     self.listening = listening
     self.application = application
     self.address = address
@@ -122,7 +124,8 @@ public final class PrivateNetwork: Sendable {
   func connect(port: UInt16, as client: IPAddress) throws(SystemError) -> Socket {
     let server = address(ofPort: port, for: client)
     let standIn = TransparentProxy.standIn(isV6: server.isV6)
-    for source in client.isV6 == server.isV6 && hasRoute(to: client) ? [client, standIn] : [standIn] {
+    let canReplyToClient = client.isV6 == server.isV6 && hasRoute(to: client)
+    for source in canReplyToClient ? [client, standIn] : [standIn] {
       if let socket = try clientAddresses.connect(to: .ip(server, port: port), as: source, among: listeners, make: makeSocket) {
         return socket
       }
@@ -150,18 +153,18 @@ public final class PrivateNetwork: Sendable {
   /// Returns the address at which to call a port. A container's server may listen on only one of its addresses.
   private func address(ofPort port: UInt16, for client: IPAddress?) -> IPAddress {
     guard let container, !application.isLoopback else { return application }
-    let own = container.own
-    guard own.count > 1, let open = listeners?.entries(port: port) else {
-      return own.contains(application) ? application : own.first ?? application
+    let addresses = container.own
+    guard addresses.count > 1, let portListeners = listeners?.entries(port: port) else {
+      return addresses.contains(application) ? application : addresses.first ?? application
     }
-    return container.address(among: open, for: client, usual: application) ?? application
+    return container.address(among: portListeners, for: client, usual: application) ?? application
   }
 
   private func hasRoute(to address: IPAddress) -> Bool { container?.hasRoute(to: address) ?? true }
 
   private func makeSocket(like address: IPAddress) throws(SystemError) -> Socket {
-    let maker = if address.isV6 == application.isV6 { pool } else { pool(of: address.isV6 ? .streamV6 : .streamV4) }
-    guard let descriptor = maker?.take() else { throw noSocket }
+    let familyPool = if address.isV6 == application.isV6 { pool } else { pool(of: address.isV6 ? .streamV6 : .streamV4) }
+    guard let descriptor = familyPool?.take() else { throw noSocket }
     _ = cl_set_no_delay(descriptor)
     return Socket(adopting: descriptor)
   }
@@ -187,6 +190,7 @@ public final class PrivateNetwork: Sendable {
     return copy < 0 ? -errno : copy
   }
 
+  /// Returns the pool for an extra kind of socket, which is opened on first use. Only a container's helper offers these.
   private func pool(of kind: InsideSocketKind) -> SocketPool? {
     guard container != nil else { return nil }
     return otherPools.withLock { pools in
@@ -204,6 +208,7 @@ public final class PrivateNetwork: Sendable {
 public enum PrivateNetworks {
   private static let known = Mutex<[IPAddress: PrivateNetwork]>([:])
   private static let count = Atomic<Int>(0)
+  /// How many addresses have been assigned so far.
   private static let given = Atomic<UInt32>(0)
 
   /// Returns the namespace that the address identifies. If there are no namespaces, this costs a single load.

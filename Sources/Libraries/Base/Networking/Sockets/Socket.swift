@@ -151,6 +151,7 @@ extension Socket {
 
   static func failure(_ code: Int32) -> IOResult { code == EAGAIN ? .wouldBlock : .failed(code) }
 
+  /// Binds the socket. If the host lacks the address and `AbsentAddresses` permits binding it anyway, tries once more.
   static func bind(_ descriptor: Int32, to address: SocketAddress) throws(SystemError) {
     guard let result = address.withSockaddr({ Glibc.bind(descriptor, $0, $1) }) else {
       throw SystemError("bind \(address)", code: ENAMETOOLONG)

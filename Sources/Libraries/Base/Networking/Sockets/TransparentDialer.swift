@@ -42,14 +42,17 @@ public final class TransparentDialer: Sendable {
     // Over loopback the kernel completes a handshake within `connect`, unless the server refuses it or is behind with accepting.
     if Self.isEstablished(socket, within: .zero) { return socket }
     guard let server = address.ip, let port = address.port else { return socket }
-    if listeners?.entries(port: port)?.contains(where: { $0.isBoundToDevice && $0.accepts(at: server) }) == true { return nil }
-    guard !isOpen(to: server, as: client, at: now, make: make),
-      !Self.isEstablished(socket, within: .zero)
-    else { return socket }
+    let isServerBoundToDevice =
+      listeners?.entries(port: port)?.contains(where: { $0.isBoundToDevice && $0.accepts(at: server) }) == true
+    if isServerBoundToDevice { return nil }
+    // If no firewall is in the way, the delay is the server's, and the caller waits for the handshake as usual.
+    if isOpen(to: server, as: client, at: now, make: make) { return socket }
+    // The handshake may have completed during that test.
+    if Self.isEstablished(socket, within: .zero) { return socket }
     return nil
   }
 
-  /// Tests whether firewalls allow the client's IP. It counts as blocked only if a later plain connection completes first.
+  /// Tests whether firewalls allow the client's IP, and remembers the result.
   func isOpen(to server: IPAddress, as client: IPAddress, at now: Instant, make: MakeSocket) -> Bool {
     let isBlocked = (try? Self.isBlocked(to: server, as: client, make: make)) == true
     closed.withLock { closed in
@@ -59,6 +62,8 @@ public final class TransparentDialer: Sendable {
     return !isBlocked
   }
 
+  /// Connects to a temporary listener twice: first as the client, then plainly. The client's IP counts as blocked only if the
+  /// plain connection completes and the earlier one still does not.
   private static func isBlocked(to server: IPAddress, as client: IPAddress, make: MakeSocket) throws(SystemError) -> Bool {
     let listener = try make(server)
     try Socket.bind(listener.descriptor, to: .ip(server, port: 0))

@@ -161,7 +161,8 @@ final class CertificateDraft {
 
   private func addName(_ name: OpaquePointer?, _ field: String, _ text: String) throws(CertificateError) {
     let bytes = Array(text.utf8)
-    try check(X509_NAME_add_entry_by_txt(name, field, 0x1000, bytes, Int32(bytes.count), -1, 0))
+    let utf8Encoding: Int32 = 0x1000  // MBSTRING_UTF8
+    try check(X509_NAME_add_entry_by_txt(name, field, utf8Encoding, bytes, Int32(bytes.count), -1, 0))
   }
 
   func setValidity(from: Int64, until: Int64) throws(CertificateError) {

@@ -119,8 +119,8 @@ extension IPAddress {
     var bytes = self.bytes
     let kept = min(Int(bits), bytes.count * 8)
     for index in bytes.indices {
-      let here = min(8, max(0, kept - index * 8))
-      bytes[index] &= UInt8(truncatingIfNeeded: 0xFF00 >> here)
+      let keptInByte = min(8, max(0, kept - index * 8))
+      bytes[index] &= UInt8(truncatingIfNeeded: 0xFF00 >> keptInByte)
     }
     return "\(IPAddress(bytes: bytes) ?? self)/\(kept)"
   }

@@ -66,6 +66,7 @@ public struct PrivateKey: Sendable {
 
   /// Creates a PEM file (PKCS #8) with permission 0600; never replaces one.
   public func store(at path: String) throws(SystemError) {
+    // The outer optional is nil if the key cannot be encoded. The inner one holds the error of writing the file, if any.
     let failure = PEMFile.withOutput(of: { PEM_write_bio_PrivateKey($0, handle.pointer, nil, nil, 0, nil, nil) }) {
       bytes -> SystemError? in
       do throws(SystemError) {

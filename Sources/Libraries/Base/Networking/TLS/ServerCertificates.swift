@@ -75,8 +75,11 @@ extension PrivateKey {
     // X.520 limits the common name to 64 bytes.
     let subject = commonName.flatMap { $0.utf8.count <= 64 ? Array($0.utf8) : nil }
     if let subject {
-      done &= X509_NAME_add_entry_by_txt(X509_REQ_get_subject_name(request), "CN", 0x1000, subject, Int32(subject.count), -1, 0)
+      let utf8Encoding: Int32 = 0x1000  // MBSTRING_UTF8
+      done &= X509_NAME_add_entry_by_txt(
+        X509_REQ_get_subject_name(request), "CN", utf8Encoding, subject, Int32(subject.count), -1, 0)
     }
+    // With an empty subject, the alternative names must be marked critical (RFC 5280 §4.2.1.6).
     let list = X509V3_EXT_conf_nid(
       nil, nil, NID_subject_alt_name, (subject == nil ? "critical," : "") + (try alternativeNames(names)))
     defer { X509_EXTENSION_free(list) }

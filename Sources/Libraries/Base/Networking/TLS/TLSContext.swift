@@ -172,9 +172,10 @@ public final class TLSContext: @unchecked Sendable {
   private static let postQuantumGroups = "*X25519MLKEM768:*X25519:P-256:P-384"
 
   private func setGroups() throws(TLSError) {
-    let known = options.curves.filter { cossl_set_groups(pointer, $0) == 1 }
-    if !known.isEmpty {
-      groups = known.joined(separator: ":")
+    // Setting a group is the test of whether this OpenSSL has it. The last call below sets the list that counts.
+    let supported = options.curves.filter { cossl_set_groups(pointer, $0) == 1 }
+    if !supported.isEmpty {
+      groups = supported.joined(separator: ":")
     } else if options.maximum == .tls13, cossl_set_groups(pointer, Self.postQuantumGroups) == 1 {
       groups = Self.postQuantumGroups
     }

@@ -47,6 +47,7 @@ enum ApplicationProtocolSelection {
   static let callback: Callback = { ssl, chosen, chosenCount, offered, offeredCount, _ in
     guard let ssl, let session = TLSSession.of(ssl), let offered else { return SSL_TLSEXT_ERR_ALERT_FATAL }
     let offer = UnsafeBufferPointer(start: offered, count: Int(offeredCount))
+    // The offer is a list of names, each after one byte for its length.
     for wanted in session.context.protocols {
       var index = 0
       while index < offer.count {

@@ -208,6 +208,7 @@ public final class TLSSession {
   public func write(_ buffer: UnsafeRawBufferPointer) -> IOResult {
     guard failure == nil else { return .failed(EPROTO) }
     guard !buffer.isEmpty else { return .wouldBlock }
+    // A single record goes straight to the socket. Several records are gathered first, so that they share one system call.
     if encrypted == 0 {
       guard buffer.count > TLSLimits.recordBytes, established else { return writeRecord(buffer) }
       encrypt(buffer)
@@ -223,6 +224,7 @@ public final class TLSSession {
     }
   }
 
+  /// Encrypts the start of the buffer into records that wait in the socket for `flush`, and counts those bytes in `encrypted`.
   private func encrypt(_ buffer: UnsafeRawBufferPointer) {
     let end = min(buffer.count, TLSLimits.gatheredBytesMax)
     socket.pointee.gather(about: end)
@@ -284,6 +286,11 @@ public final class TLSSession {
     return error
   }
 
+  /// Finds out why an OpenSSL call failed, and notes whether the peer has refused this side's certificate.
+  ///
+  /// - Parameters:
+  ///   - kind: the result of `SSL_get_error`.
+  ///   - code: `errno` after the call.
   private func reason(_ kind: Int32, _ code: Int32) -> TLSError {
     let queued = OpenSSLErrors.drain()
     if case .unverified(let reason) = verification, !established, !isReported { return .certificate(reason) }

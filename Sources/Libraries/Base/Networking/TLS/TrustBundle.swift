@@ -52,8 +52,8 @@ public struct TrustBundle: Sendable, Hashable {
     store = try TrustStore(authorities)
     var stores: [String: TrustStore] = [:]
     for domain in aliases.union([trustDomain]) {
-      let own = bound.filter { $0.trustDomains.contains(domain) }.map(\.certificate)
-      if !own.isEmpty { stores[domain] = try TrustStore(authorities + own) }
+      let boundToDomain = bound.filter { $0.trustDomains.contains(domain) }.map(\.certificate)
+      if !boundToDomain.isEmpty { stores[domain] = try TrustStore(authorities + boundToDomain) }
     }
     self.stores = stores
   }
@@ -80,9 +80,13 @@ public struct TrustBundle: Sendable, Hashable {
   public func verifyNode(
     chain: [Certificate], at unixSeconds: Int64, as role: PeerRole
   ) throws(CertificateError) -> SPIFFEID {
-    if let own = try bundle(ofWorkerThatSigned: chain) { return try own.verifyNode(chain: chain, at: unixSeconds, as: role) }
+    if let workerBundle = try bundle(ofWorkerThatSigned: chain) {
+      return try workerBundle.verifyNode(chain: chain, at: unixSeconds, as: role)
+    }
     do { return try verify(chain: chain, at: unixSeconds, as: role) } catch {
-      guard error == .expired || error == .notYetValid, chain.count == 1, chain[0].isValid(at: unixSeconds), let nodes
+      // If the leaf itself is valid now, only its CA is out of date. Verify again without times, if that CA is a node's root.
+      let isTimeError = error == .expired || error == .notYetValid
+      guard isTimeError, chain.count == 1, chain[0].isValid(at: unixSeconds), let nodes
       else { throw error }
       let issuers = authorities.filter { chain[0].isIssued(by: $0) && $0.isSelfIssued && nodes.contains(authority: $0) }
       guard !issuers.isEmpty else { throw error }
@@ -98,11 +102,12 @@ public struct TrustBundle: Sendable, Hashable {
 
   /// Returns the CAs of the worker node named in the chain, if the chain claims one of them as its issuer.
   private func bundle(ofWorkerThatSigned chain: [Certificate]) throws(CertificateError) -> TrustBundle? {
-    guard chain.count == 1, let name = try? chain[0].spiffeID().node, let own = nodes?.workers[name]?.authorities,
-      own.contains(where: chain[0].isIssued)
+    guard chain.count == 1, let name = try? chain[0].spiffeID().node, let workerCAs = nodes?.workers[name]?.authorities,
+      workerCAs.contains(where: chain[0].isIssued)
     else { return nil }
     return try TrustBundle(
-      trustDomain: trustDomain, authorities: own, version: version, nodes: KnownNodes(authorities: own, version: version))
+      trustDomain: trustDomain, authorities: workerCAs, version: version,
+      nodes: KnownNodes(authorities: workerCAs, version: version))
   }
 
   private func identity(of chain: [Certificate], at unixSeconds: Int64?, as role: PeerRole) throws(CertificateError) -> SPIFFEID
@@ -141,10 +146,21 @@ public struct TrustBundle: Sendable, Hashable {
   /// `KnownNodes.admit`, since its node may have joined and left between the two versions.
   public func extends(_ old: TrustBundle) -> Bool {
     if self == old { return true }
-    guard version >= old.version, trustDomain == old.trustDomain, aliases.isSuperset(of: old.aliases), bound == old.bound,
-      old.nodes.map({ nodes?.extends($0) == true }) ?? (nodes == nil),
-      old.foreign.allSatisfy({ foreign[$0.key]?.extends($0.value) == true })
+    guard version >= old.version, trustDomain == old.trustDomain, aliases.isSuperset(of: old.aliases), bound == old.bound
     else { return false }
+    return hasNodes(of: old) && hasForeignBundles(of: old) && hasAuthorities(of: old)
+  }
+
+  private func hasNodes(of old: TrustBundle) -> Bool {
+    guard let oldNodes = old.nodes else { return nodes == nil }
+    return nodes?.extends(oldNodes) == true
+  }
+
+  private func hasForeignBundles(of old: TrustBundle) -> Bool {
+    old.foreign.allSatisfy { domain, oldBundle in foreign[domain]?.extends(oldBundle) == true }
+  }
+
+  private func hasAuthorities(of old: TrustBundle) -> Bool {
     // Both bundles usually hold the same parsed certificates in the same order, which avoids hashing their bytes.
     var found: Int = 0
     for index in authorities.indices where found < old.authorities.count {
