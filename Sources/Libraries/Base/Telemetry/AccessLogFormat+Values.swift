@@ -25,13 +25,14 @@ extension AccessLogFormat {
 
   static func value(of command: CommandOperator, max: Int?) -> Value {
     let texts = texts(of: command)
-    if let max { return .chosen(texts.first, otherwise: texts.second, bytesMax: max) }
+    if let max { return .chosen(texts.first, otherwise: texts.fallback, bytesMax: max) }
     if let value = values[command] { return value }
-    guard let second = texts.second else { return .text(texts.first) }
-    return .chosen(texts.first, otherwise: second, bytesMax: TelemetryLimits.accessLogFieldBytesMax)
+    guard let fallback = texts.fallback else { return .text(texts.first) }
+    return .chosen(texts.first, otherwise: fallback, bytesMax: TelemetryLimits.accessLogFieldBytesMax)
   }
 
-  private static func texts(of command: CommandOperator) -> (first: AccessLogText, second: AccessLogText?) {
+  /// Returns the text that an operator logs, and the fallback of an operator such as `%REQ(A?B)%`.
+  private static func texts(of command: CommandOperator) -> (first: AccessLogText, fallback: AccessLogText?) {
     guard case .field(.request, let name, let other, hasQuery: true) = command else { return (.command(command), nil) }
     let first = String(decoding: name, as: UTF8.self)
     let second = other.map { String(decoding: $0, as: UTF8.self) }

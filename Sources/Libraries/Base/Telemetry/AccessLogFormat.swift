@@ -110,9 +110,12 @@ public struct AccessLogFormat: Hashable, Sendable {
     }
   }
 
+  /// Lays out a flat JSON object on one line: `{"name":value,"name":value}`.
   private static func members(_ list: [(String, Value)]) -> [Piece] {
     list.enumerated().flatMap { index, member -> [Piece] in
-      [.raw(Array("\(index == 0 ? "{" : ",")\"\(member.0)\":".utf8)), .value(member.1)]
+      let (name, value) = member
+      let separator = index == 0 ? "{" : ","
+      return [.raw(Array("\(separator)\"\(name)\":".utf8)), .value(value)]
     } + [.raw(Array("}\n".utf8))]
   }
 
@@ -156,7 +159,9 @@ public struct AccessLogFormat: Hashable, Sendable {
       case .text(let text): items.append(.literal(text))
       case .command(let command, let max):
         try Self.refuseSecrets(command)
-        if command.asksForPast, max != nil || command != Self.serviceTime { asksForPast = true }
+        // The service time is written as a response header, but is read from the record unless it has a length limit.
+        let isInRecord = max == nil && command == Self.serviceTime
+        if command.asksForPast, !isInRecord { asksForPast = true }
         items.append(.value(Self.value(of: command, max: max)))
       }
     }

@@ -40,19 +40,21 @@ public struct AccessLogWriter: Sendable {
   private mutating func appendPresent(
     _ pieces: [AccessLogFormat.Piece], _ record: AccessLogRecord, _ texts: borrowing some AccessLogTexts, to out: inout [UInt8]
   ) {
+    // Where the latest raw piece stands in `out`. If that piece is a key such as `,"name":`, it goes when its value is null.
     var key = 0..<0
     for piece in pieces {
       let start = out.count
       switch piece {
       case .raw(let bytes):
-        let isFirst = bytes.first == ASCII.comma && out.last == ASCII.leftBrace
-        out.append(contentsOf: isFirst ? bytes.dropFirst() : bytes[...])
+        let hasStrayComma = bytes.first == ASCII.comma && out.last == ASCII.leftBrace
+        out.append(contentsOf: hasStrayComma ? bytes.dropFirst() : bytes[...])
         // Exclude an opening brace from the key's range.
         key = (bytes.first == ASCII.leftBrace ? start + 1 : start)..<out.count
       case .value(let value):
         appendJSON(value, record, texts, to: &out)
         let isNull = out.count - start == 4 && out[start] == UInt8(ascii: "n")
-        if isNull, !key.isEmpty, key.upperBound == start, out[start - 1] == ASCII.colon {
+        let followsKey = !key.isEmpty && key.upperBound == start && out[start - 1] == ASCII.colon
+        if isNull, followsKey {
           out.removeSubrange(key.lowerBound...)
         }
       case .string(let items): appendJSON(items, record, texts, to: &out)

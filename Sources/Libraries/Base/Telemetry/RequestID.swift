@@ -28,6 +28,8 @@ public struct RequestID: Hashable, Sendable {
 
   /// Writes the 36 bytes of text.
   public func write(to text: inout ByteCursor) {
+    // `digits` turns 32 bits into eight characters, the first in the lowest byte. The groups have 8, 4, 4, 4 and 12 characters,
+    // and the reason replaces the first character of the third group.
     func digits(_ value: UInt64) -> UInt64 { HexDigits.encode(UInt32(truncatingIfNeeded: value)) }
     let second = digits(high)
     let third = digits(low >> 32)

@@ -71,6 +71,7 @@ extension TraceContext {
   /// Parses `traceparent` strictly: lower-case hex, no all-zero id, version `ff` invalid; a later version may be longer
   /// after a dash. Nil starts a new trace.
   public init?(traceparent text: Span<UInt8>) {
+    // The form is `00-<trace id of 32 digits>-<span id of 16 digits>-01`: the version first, and the flags last.
     guard text.count >= 55, text[2] == ASCII.hyphen, text[35] == ASCII.hyphen, text[52] == ASCII.hyphen,
       let version = Self.lowerHex(text, 0..<2), version != 0xFF,
       let high = Self.id(text, at: 3), let low = Self.id(text, at: 19), high | low != 0,

@@ -153,6 +153,7 @@ public final class WasmInstance {
   public func call(
     _ function: Function, _ a: UInt32 = 0, _ b: UInt32 = 0, _ c: UInt32 = 0, _ d: UInt32 = 0, _ e: UInt32 = 0
   ) throws(WasmError) -> UInt32? {
+    // Each value takes 16 bytes, and the result overwrites the first argument.
     func raw(_ value: UInt32) -> (UInt64, UInt64) { (UInt64(value), 0) }
     var values = (raw(a), raw(b), raw(c), raw(d), raw(e))
     var trap: OpaquePointer?

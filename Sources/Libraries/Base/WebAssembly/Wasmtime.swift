@@ -72,6 +72,7 @@ public final class Wasmtime: @unchecked Sendable {
     if epochsLeft.exchange(WasmLimits.idleEpochs, ordering: .relaxed) == 0 { wakeUp.signal() }
   }
 
+  /// Runs on the clock's thread. After each wake-up, it advances the epoch at a fixed interval until `epochsLeft` runs out.
   private func countEpochs() {
     while true {
       wakeUp.wait()

@@ -60,6 +60,7 @@ public struct CallLedger: Sendable {
   {
     let keepsWay = entries.count < TelemetryLimits.ledgerWaysMax
     let key = keepsWay ? key : SeriesTable.Key(flow: UInt64(flow.index), outcome: result.packed)
+    // The key without a `CallPath` may have an entry already.
     if let known = table.value(for: key) { return known }
     guard entries.count < TelemetryLimits.requestSeriesMax else { return nil }
     let index = Int32(entries.count)

@@ -20,23 +20,27 @@ public enum CallOutcome: Hashable, Sendable {
   ///   - isOpaque: the call is a connection or a flow, and has no status.
   public init(status: UInt16, grpcStatus: UInt8? = nil, flags: ResponseFlags = [], isOpaque: Bool = false) {
     if isOpaque {
-      self = flags.isDisjoint(with: Self.ofConnections) ? .succeeded : .failed(Self.cause(in: flags) ?? .connect)
+      self = flags.containsAny(of: Self.connectionFailures) ? .failed(Self.cause(in: flags) ?? .connect) : .succeeded
     } else if status >= 500 {
       self = .failed(Self.cause(in: flags) ?? .application)
     } else if status == 0 {
       self = Self.cause(in: flags).map { .failed($0) } ?? .abandoned
     } else if let grpcStatus, Self.serverErrors.contains(grpcStatus) {
       self = .failed(Self.cause(in: flags) ?? .application)
-    } else if !flags.isDisjoint(with: [.upstreamConnectionTermination, .upstreamRemoteReset, .upstreamProtocolError]) {
+    } else if flags.containsAny(of: [.upstreamConnectionTermination, .upstreamRemoteReset, .upstreamProtocolError]) {
+      // From here on the status shows no failure, but the response may have failed after its head was sent.
       self = .failed(.brokenOff)
-    } else if !flags.isDisjoint(with: [.localReset, .overloadManager]) {
+    } else if flags.containsAny(of: [.localReset, .overloadManager]) {
       self = .failed(Self.cause(in: flags) ?? .endedByNode)
-    } else if !flags.isDisjoint(with: [.upstreamRequestTimeout, .streamIdleTimeout]), status != 408, status != 101 {
+    } else if flags.containsAny(of: [.upstreamRequestTimeout, .streamIdleTimeout]), status != 408, status != 101 {
+      // A 408 blames the client, and an upgraded connection (101) may rightly fall idle.
       self = .failed(.stalled)
-    } else if status == 401 || status == 403 || status == 429 || !flags.isDisjoint(with: [.noRouteFound, .rateLimited]) {
+    } else if status == 401 || status == 403 || status == 429 || flags.containsAny(of: [.noRouteFound, .rateLimited]) {
+      self = .refused
+    } else if let grpcStatus, Self.refusals.contains(grpcStatus) {
       self = .refused
     } else {
-      self = grpcStatus.map(Self.refusals.contains) == true ? .refused : .succeeded
+      self = .succeeded
     }
   }
 
@@ -47,7 +51,7 @@ public enum CallOutcome: Hashable, Sendable {
   /// gRPC's PERMISSION_DENIED, RESOURCE_EXHAUSTED, UNIMPLEMENTED and UNAUTHENTICATED.
   private static let refusals: Set<UInt8> = [7, 8, 12, 16]
 
-  private static let ofConnections: ResponseFlags = [
+  private static let connectionFailures: ResponseFlags = [
     .noHealthyUpstream, .upstreamConnectionFailure, .upstreamOverflow, .noRouteFound, .noClusterFound,
     .upstreamRetryLimitExceeded, .dnsResolutionFailed, .upstreamRemoteReset, .overloadManager,
   ]
@@ -56,6 +60,7 @@ public enum CallOutcome: Hashable, Sendable {
     flags.isEmpty ? nil : causes.first { flags.contains($0.flag) }?.failure
   }
 
+  /// If several flags are set, the first one in this list gives the cause.
   private static let causes: [(flag: ResponseFlags, failure: CallCause)] = [
     (.faultInjected, .injected), (.noClusterFound, .missingDestination), (.noHealthyUpstream, .noEndpoint),
     (.upstreamOverflow, .overflow), (.upstreamRequestTimeout, .timeout), (.dnsResolutionFailed, .dns),
@@ -69,7 +74,10 @@ extension ResponseFlags {
   /// Parses a comma-separated list of short flag names.
   public init(shortNames text: String) {
     let names = Set(text.split(separator: ",").map(String.init))
-    self.init(
-      rawValue: Self.shortNames.enumerated().reduce(0) { names.contains("\($1.element)") ? $0 | 1 << UInt32($1.offset) : $0 })
+    var bits: UInt32 = 0
+    for (bit, name) in Self.shortNames.enumerated() where names.contains("\(name)") { bits |= 1 << UInt32(bit) }
+    self.init(rawValue: bits)
   }
+
+  @inline(__always) fileprivate func containsAny(of other: ResponseFlags) -> Bool { !isDisjoint(with: other) }
 }

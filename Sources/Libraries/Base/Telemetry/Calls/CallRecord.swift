@@ -43,6 +43,7 @@ public struct CallRecord: Sendable {
     }
   }
 
+  /// What distinguishes one recorded call. A call's index is the same in `names` and `counts`.
   struct Name: Sendable {
     /// The trie node for the path, or for its recorded prefix. −1 marks a free slot.
     var node: Int32
@@ -55,19 +56,24 @@ public struct CallRecord: Sendable {
     func isLike(_ other: Name) -> Bool { isLonger == other.isLonger && method == other.method && host == other.host }
   }
 
+  /// One path segment in the trie.
   struct Node: Sendable {
     /// The index of the parent node in the path trie, or −1 for the root node of an `Entrance`.
     var parent: Int32
+    /// Whether the segment is a wildcard. Then `text` is only what follows the wildcard, such as a file extension.
     var isValue: Bool
     var text: [UInt8]
     var children: [Int32] = []
+    /// The calls whose recorded path ends here, as indices into `names`.
     var calls: [Int32] = []
     /// Whether all child segments are collapsed into a wildcard, except a trailing slash.
     var isFolded = false
 
+    /// Whether this is an empty segment, as after a trailing slash.
     var isEmpty: Bool { !isValue && text.isEmpty }
   }
 
+  /// An entry of the cache of recent calls. The top nine bits of a call's hash select one of its 512 places.
   private struct Recent: Sendable {
     var hash: UInt64 = 0
     /// The call's index, or −1 if it is not in the record.
@@ -131,6 +137,7 @@ public struct CallRecord: Sendable {
 
   // MARK: New calls
 
+  /// Returns the index of the call, which is added if it is new. Returns −1 if the record has no room for its `Entrance`.
   private mutating func find(
     _ entrance: Entrance, at now: Instant, _ method: Span<UInt8>, _ path: Span<UInt8>, _ host: Span<UInt8>
   ) -> Int32 {
@@ -155,6 +162,10 @@ public struct CallRecord: Sendable {
     return root
   }
 
+  /// Walks the path down the trie, adding the nodes that are missing. Returns the last node, and whether the path has more
+  /// segments than are recorded. Returns nil if the trie is full.
+  ///
+  /// - Parameter isFolding: whether segments that look like ids become wildcards.
   private mutating func node(of path: Span<UInt8>, below root: Int32, isFolding: Bool) -> (Int32, isLonger: Bool)? {
     var node = root
     guard path.count > 0, path[0] == ASCII.slash else { return (node, false) }
@@ -175,16 +186,17 @@ public struct CallRecord: Sendable {
     }
   }
 
+  /// Finds or adds the child for one segment. A child too many collapses all of them into a wildcard. Nil if the trie is full.
   private mutating func child(of node: Int32, isValue: Bool, _ text: Span<UInt8>) -> Int32? {
     let parent = Int(node)
     let isEmpty = !isValue && text.isEmpty
-    if nodes[parent].isFolded, !isEmpty { return value(below: node) }
+    if nodes[parent].isFolded, !isEmpty { return wildcard(below: node) }
     for child in nodes[parent].children where nodes[Int(child)].isValue == isValue && Self.equal(text, nodes[Int(child)].text) {
       return child
     }
     guard isEmpty || nodes[parent].children.count < TelemetryLimits.callSiblingsMax else {
       fold(node)
-      return value(below: node)
+      return wildcard(below: node)
     }
     guard nodes.count - freeNodes.count < TelemetryLimits.callsMax * 2 else { return nil }
     let child = add(Node(parent: node, isValue: isValue, text: Self.copy(text)))
@@ -192,6 +204,7 @@ public struct CallRecord: Sendable {
     return child
   }
 
+  /// Finds or adds the call with this method and host at a path's node. Returns nil if a limit is reached.
   private mutating func call(
     at node: Int32, isLonger: Bool, _ method: Span<UInt8>, _ host: Span<UInt8>, _ now: Instant, ignoringLimits: Bool = false
   ) -> Int32? {
@@ -227,9 +240,10 @@ public struct CallRecord: Sendable {
 
   // MARK: Folding
 
-  private func value(below node: Int32) -> Int32? { nodes[Int(node)].children.first { !nodes[Int($0)].isEmpty } }
+  /// The wildcard child of a folded node, which is its only child apart from an empty segment.
+  private func wildcard(below node: Int32) -> Int32? { nodes[Int(node)].children.first { !nodes[Int($0)].isEmpty } }
 
-  /// Collapses all children of a node into a wildcard segment.
+  /// Collapses all non-empty children of a node: the first becomes the wildcard, and the others are merged into it.
   private mutating func fold(_ node: Int32) {
     let children = nodes[Int(node)].children
     let words = children.filter { !nodes[Int($0)].isEmpty }
@@ -239,9 +253,11 @@ public struct CallRecord: Sendable {
     nodes[Int(first)].text = []
     nodes[Int(node)].children = [first] + children.filter { nodes[Int($0)].isEmpty }
     for child in words.dropFirst() { merge(child, into: first) }
+    // Merging frees calls, whose indices the cache may still hold.
     recent = [Recent](repeating: Recent(), count: recent.count)
   }
 
+  /// Frees `node`, and moves its calls and its subtree to `target`.
   private mutating func merge(_ node: Int32, into target: Int32) {
     let calls = nodes[Int(node)].calls
     let children = nodes[Int(node)].children
@@ -252,11 +268,12 @@ public struct CallRecord: Sendable {
     if isFolded, !nodes[Int(target)].isFolded { fold(target) }
     for child in children {
       let moved = nodes[Int(child)]
-      let same = nodes[Int(target)].children.first { sibling in
+      let equalSibling = nodes[Int(target)].children.first { sibling in
         nodes[Int(sibling)].isValue == moved.isValue && nodes[Int(sibling)].text == moved.text
       }
-      if let other = nodes[Int(target)].isFolded && !moved.isEmpty ? value(below: target) : same {
-        merge(child, into: other)
+      let joinsWildcard = nodes[Int(target)].isFolded && !moved.isEmpty
+      if let counterpart = joinsWildcard ? wildcard(below: target) : equalSibling {
+        merge(child, into: counterpart)
       } else {
         nodes[Int(child)].parent = target
         nodes[Int(target)].children.append(child)
@@ -266,6 +283,7 @@ public struct CallRecord: Sendable {
     }
   }
 
+  /// Moves a call to another node. If that node has an equal call, adds the counts to it and frees this one.
   private mutating func move(_ call: Int32, to node: Int32) {
     let name = names[Int(call)]
     let same = nodes[Int(node)].calls.first { names[Int($0)].isLike(name) }

@@ -73,6 +73,8 @@ public struct CallResult: Hashable, Sendable {
 
   // MARK: Packed
 
+  /// From the highest bit: the kind (6 bits), the cause (8; 0 for none), the status (10), the gRPC status (8; 255 for none),
+  /// and the flags (32).
   public var packed: UInt64 {
     let ofResponse = UInt64(status & 0x3FF) << 8 | UInt64(grpcStatus ?? .max)
     return UInt64(kind.rawValue) << 58 | UInt64(cause?.rawValue ?? 0) << 50 | ofResponse << 32 | UInt64(flags.rawValue)

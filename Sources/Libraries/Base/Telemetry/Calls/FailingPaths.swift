@@ -38,27 +38,30 @@ public struct FailingPaths: Sendable {
   public func mayBeLost(_ flow: FlowID, _ bytes: Span<UInt8>, host: Range<Int>, method: Range<Int>, path: Range<Int>) -> Bool {
     let key: UInt64 = Self.key(bytes, host, method, path)
     guard succeeded.newer.contains(key) || succeeded.older.contains(key) else { return false }
-    let known: [Path] = byService[flow.service] ?? []
-    let name: UInt64 = Self.key(bytes, 0..<0, method, path)
-    return known.count < TelemetryLimits.failingPathsMax / 2 || known.contains { $0.key == name }
+    let tracked: [Path] = byService[flow.service] ?? []
+    let keyWithoutHost: UInt64 = Self.key(bytes, 0..<0, method, path)
+    return tracked.count < TelemetryLimits.failingPathsMax / 2 || tracked.contains { $0.key == keyWithoutHost }
   }
 
   /// Returns the name under which a request is counted. A path's first failure is not counted under it, since its earlier
   /// successes were not either.
+  ///
+  /// A path that is not tracked gets the name `others`, or an empty name if its service has no failing path. The `key` tells
+  /// the names apart without comparing their texts.
   public mutating func name(
     of flow: FlowID, _ bytes: Span<UInt8>, method: Range<Int>, path: Range<Int>, hasFailed: Bool, at now: Instant
   ) -> (key: UInt64, text: String) {
     let key: UInt64 = Self.key(bytes, 0..<0, method, path)
-    let known = byService[flow.service] ?? []
-    if let index = known.firstIndex(where: { $0.key == key }) {
+    let tracked = byService[flow.service] ?? []
+    if let index = tracked.firstIndex(where: { $0.key == key }) {
       if hasFailed { byService[flow.service]?[index].failedAt = now }
-      return (key, known[index].text)
+      return (key, tracked[index].text)
     }
-    if hasFailed, known.count < TelemetryLimits.failingPathsMax {
-      byService[flow.service] = known + [Path(key: key, text: Self.text(bytes, method, path), failedAt: now)]
+    if hasFailed, tracked.count < TelemetryLimits.failingPathsMax {
+      byService[flow.service] = tracked + [Path(key: key, text: Self.text(bytes, method, path), failedAt: now)]
       mask |= 1 &<< flow.service
     }
-    return known.isEmpty ? (0, "") : (1, Self.others)
+    return tracked.isEmpty ? (key: 0, text: "") : (key: 1, text: Self.others)
   }
 
   public mutating func forgetRecovered(at now: Instant) {

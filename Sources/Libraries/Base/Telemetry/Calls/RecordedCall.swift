@@ -86,6 +86,7 @@ public struct RecordedCall: Hashable, Sendable, Codable {
     refused &+= other.refused
     first = min(first, other.first)
     last = max(last, other.last)
+    // The sum lists source addresses only if both parts do, because an incomplete list would mislead.
     sources = other.sources.flatMap { sources?.merging($0, uniquingKeysWith: max) }
   }
 }
@@ -134,11 +135,14 @@ extension CallRecord {
       }
       var call = RecordedCall(
         from: flow.source.principal, to: (called.namespace, called.workload, called.app),
+        // The record does not know the Gateways' names, so an empty list only marks a call to a gateway.
         gateways: entrance.isGateway ? [] : nil, service: flow.service.host, port: entrance.port,
         protocol: entrance.requestProtocol.text,
         method: String(decoding: name.method, as: UTF8.self), path: path, host: String(decoding: name.host, as: UTF8.self),
         count: count.calls, refused: count.refused, first: time(count.first), last: time(count.last))
-      if call.caller.isEmpty, count.sources != 0 || count.calls == count.refused {
+      // Only allowed calls record their source, so an empty mask is right if all calls were refused.
+      let hasSourceRecord = count.sources != 0 || count.calls == count.refused
+      if call.caller.isEmpty, hasSourceRecord {
         call.sources = sources.sources(count.sources, at: entrance.packed).map { list in
           Dictionary(list.map { (text($0.address), time($0.last)) }, uniquingKeysWith: max)
         }

@@ -2,6 +2,7 @@ import Primitives
 import Protobuf
 
 /// Encodes entries for Envoy's access log service (`envoy.data.accesslog.v3`) from the same values as the text log.
+/// The numbers in this file are the field numbers of that package's messages.
 public enum AccessLogEntry {
   /// The lower-case names of the headers to include in each log entry.
   public struct Fields: Sendable {
@@ -113,7 +114,9 @@ public enum AccessLogEntry {
     common.write(23) { write(nanoseconds: record.durationMilliseconds * 1_000_000, to: &$0) }
     common.write(24, values.number(.attempts))
     values.write(26, values.bytes(.streamID), to: &common)
-    common.write(33, record.loggedProtocol == .tcp ? 3 : 6)
+    let tcpConnectionEnd: UInt64 = 3
+    let downstreamEnd: UInt64 = 6
+    common.write(33, record.loggedProtocol == .tcp ? tcpConnectionEnd : downstreamEnd)
   }
 
   private static let moments: [(field: Int, point: TimePoint)] = [
@@ -151,7 +154,7 @@ public enum AccessLogEntry {
     guard !version.isEmpty else { return }
     let versions = ["TLSv1", "TLSv1.1", "TLSv1.2", "TLSv1.3"]
     common.write(4) { tls in
-      tls.write(1, UInt64((versions.firstIndex(of: String(decoding: version, as: UTF8.self)) ?? -1) + 1))
+      tls.write(1, enumValue(of: String(decoding: version, as: UTF8.self), in: versions))
       values.write(3, values.bytes(.requestedServerName), to: &tls)
       for (field, owner) in [(4, CommandOperator.CertificateOwner.own), (5, .peer)] {
         let uris = values.bytes(.certificate(.client, owner, .uris))
@@ -165,10 +168,17 @@ public enum AccessLogEntry {
     }
   }
 
-  /// Writes Envoy's `ResponseFlags`. Field numbers follow the flag order from 1, and one field is a nested reason message.
+  /// Returns the number of a name in one of Envoy's enums, whose cases count from 1. Any other name is 0, for "unspecified".
+  private static func enumValue(of name: String, in names: [String]) -> UInt64 {
+    guard let index = names.firstIndex(of: name) else { return 0 }
+    return UInt64(index + 1)
+  }
+
+  /// Writes Envoy's `ResponseFlags`, whose field numbers follow the flag order from 1. Each field is a Boolean, except that of
+  /// `unauthorizedExternalService`, which is a message with a reason.
   private static func flags(_ flags: ResponseFlags, to message: inout ProtobufWriter) {
     for bit in 0..<28 where flags.rawValue & 1 << UInt32(bit) != 0 {
-      if flags.intersection(.unauthorizedExternalService).rawValue == 1 << UInt32(bit) {
+      if ResponseFlags(rawValue: 1 << UInt32(bit)) == .unauthorizedExternalService {
         message.write(bit + 1) { $0.write(1, 1) }
       } else {
         message.write(bit + 1, 1)
@@ -184,7 +194,7 @@ public enum AccessLogEntry {
     _ record: AccessLogRecord, _ values: Values<some AccessLogTexts>, _ fields: [String], to request: inout ProtobufWriter
   ) {
     let method = String(decoding: values.bytes(.method), as: UTF8.self)
-    request.write(1, UInt64((methods.firstIndex(of: method) ?? -1) + 1))
+    request.write(1, enumValue(of: method, in: methods))
     values.write(2, values.field(.request, ":scheme"), to: &request)
     values.write(3, values.bytes(.authority), to: &request)
     values.write(5, values.bytes(.path(.current, hasQuery: true)), to: &request)

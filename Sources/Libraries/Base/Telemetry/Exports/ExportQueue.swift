@@ -84,6 +84,7 @@ public struct ExportQueue: Sendable {
   /// When the backoff ends and `next` may return a batch again.
   public var retriesAt: Instant? { waiting.isEmpty || underWay > 0 ? nil : pausedUntil }
 
+  /// Takes the result of sending a batch from `next`. A batch that is to be tried again returns to the front of the queue.
   public mutating func ended(_ batch: Batch, _ verdict: ExportVerdict, at now: Instant, random: inout SeededGenerator) {
     underWay -= 1
     switch verdict {

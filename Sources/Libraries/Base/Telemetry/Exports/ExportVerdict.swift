@@ -21,13 +21,13 @@ public enum ExportVerdict: Hashable, Sendable {
 
   /// - Parameter details: the trailer `grpc-status-details-bin`.
   public init(grpcStatus status: UInt8, details: [UInt8]?, message: [UInt8]) {
-    let delay = details.flatMap(Self.delay)
+    let retryInfo = details.flatMap(Self.retryInfo)
     switch status {
     case 0: self = .taken(rejected: Self.rejected(message))
     // Cancelled, deadline exceeded, aborted, out of range, unavailable, data loss.
-    case 1, 4, 10, 11, 14, 15: self = .later(after: delay ?? nil)
+    case 1, 4, 10, 11, 14, 15: self = .later(after: retryInfo?.delay)
     // Retry RESOURCE_EXHAUSTED only if the receiver signals that it will recover.
-    case 8: if let delay { self = .later(after: delay) } else { self = .refused }
+    case 8: if let retryInfo { self = .later(after: retryInfo.delay) } else { self = .refused }
     default: self = .refused
     }
   }
@@ -43,8 +43,13 @@ public enum ExportVerdict: Hashable, Sendable {
     return 0
   }
 
-  /// The delay of a `google.rpc.RetryInfo` in the status details. Outer nil: no RetryInfo. Inner nil: it has no delay.
-  private static func delay(_ details: [UInt8]) -> Duration?? {
+  /// A `google.rpc.RetryInfo`, with which a receiver asks for another attempt.
+  private struct RetryInfo {
+    let delay: Duration?
+  }
+
+  /// Finds the `RetryInfo` in a base64 `google.rpc.Status`. Field 3 lists the details, each with a type (1) and a value (2).
+  private static func retryInfo(_ details: [UInt8]) -> RetryInfo? {
     // Some servers omit the base64 padding.
     let padded = details + Array(repeating: ASCII.equals, count: (4 - details.count % 4) % 4)
     guard let bytes = Base64.decode(padded.span) else { return nil }
@@ -57,9 +62,9 @@ public enum ExportVerdict: Hashable, Sendable {
         if part.number == 1 {
           isRetryInfo = part.bytes?.elementsEqual("type.googleapis.com/google.rpc.RetryInfo".utf8) ?? false
         }
-        if part.number == 2, isRetryInfo { return .some(duration(part.message)) }
+        if part.number == 2, isRetryInfo { return RetryInfo(delay: duration(part.message)) }
       }
-      if isRetryInfo { return .some(nil) }
+      if isRetryInfo { return RetryInfo(delay: nil) }
     }
     return nil
   }

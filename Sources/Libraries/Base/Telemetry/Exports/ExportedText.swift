@@ -14,7 +14,8 @@ extension ProtobufWriter {
     value(&bytes)
     if bytes.count > start { return closeText(start) }
     // Omit an empty string entirely, including its tag and length.
-    bytes.removeLast(field < 16 ? 2 : 3)
+    let tagBytes = field < 16 ? 1 : 2
+    bytes.removeLast(tagBytes + 1)
   }
 }
 
@@ -30,9 +31,9 @@ extension [UInt8] {
   /// Truncates, escapes and closes the JSON string whose content begins at `start`.
   mutating func quote(from start: Int) {
     cut(from: start)
-    guard hasOther(than: { $0 >= ASCII.space && $0 < ASCII.delete && $0 != ASCII.quote && $0 != ASCII.backslash }, from: start)
-    else { return append(ASCII.quote) }
+    guard needsEscapes(from: start) else { return append(ASCII.quote) }
     let text = String(decoding: self[start...], as: UTF8.self)
+    // Remove the opening quote too, because `JSONText` writes both quotes.
     removeSubrange((start - 1)...)
     JSONText.append(text, to: &self)
   }
@@ -43,7 +44,10 @@ extension [UInt8] {
     }
   }
 
-  fileprivate func hasOther(than isPlain: (UInt8) -> Bool, from start: Int) -> Bool {
+  fileprivate func needsEscapes(from start: Int) -> Bool {
+    func isPlain(_ byte: UInt8) -> Bool {
+      byte >= ASCII.space && byte < ASCII.delete && byte != ASCII.quote && byte != ASCII.backslash
+    }
     for index in start..<count where !isPlain(self[index]) { return true }
     return false
   }

@@ -23,6 +23,7 @@ public enum OTLPMetrics {
       items = ProtobufWriter()
       count = 0
     }
+    // Each round of the inner loop writes one metric, with as many of the family's series as fit the current request.
     for family in families {
       var rest = family.series[...]
       while !rest.isEmpty {
@@ -54,7 +55,7 @@ public enum OTLPMetrics {
       metric.write(7) { sum in
         sum.bytes += points
         sum.write(2, cumulative)
-        sum.write(3, 1)
+        sum.write(3, 1)  // is_monotonic
       }
     case .histogram:
       metric.write(9) { histogram in

@@ -39,6 +39,7 @@ public struct SpanWriter: Sendable {
 
   public let form: Form
   @usableFromInline var message = ProtobufWriter()
+  /// For OTLP, the offset at which the current span's content begins, after its tag and two bytes for its length.
   private var start = 0
   public private(set) var count = 0
 
@@ -66,6 +67,7 @@ public struct SpanWriter: Sendable {
     switch form {
     case .otlp:
       start = message.bytes.count + 3
+      // A short ASCII name is written in one pass with the ids and times. Any other name needs the general `text`.
       let isPlain = name.count < 0x80 && name.span.isASCII
       message.bytes.append(atMost: 0x100) { out in
         out.writeStart(of: context)
@@ -156,6 +158,8 @@ public struct SpanWriter: Sendable {
     form == .otlp && name.utf8CodeUnitCount + valueBytes + 8 <= Self.shortAttributeBytes
   }
 
+  /// Begins a tag, whose name the caller appends next. Returns the offsets that `endTag` needs: for OTLP, those of the
+  /// attribute's content and of the name. For Zipkin, `name` is that of the opening quote, and `field` is unused.
   private mutating func beginTag() -> (field: Int, name: Int) {
     guard form == .otlp else {
       message.bytes.append(ASCII.quote)
@@ -198,7 +202,7 @@ public struct SpanWriter: Sendable {
     if hasFailed { tag("error", "true") }
     switch form {
     case .otlp:
-      if hasFailed { message.write(SpanField.status) { $0.write(3, 2) } }
+      if hasFailed { message.write(SpanField.status) { $0.write(3, 2) } }  // code: STATUS_CODE_ERROR
       closeSpan()
     case .zipkin:
       if message.bytes.last == ASCII.comma { message.bytes.removeLast() }
@@ -210,6 +214,7 @@ public struct SpanWriter: Sendable {
   private mutating func closeSpan() {
     let length = message.bytes.count - start
     guard (0x80..<0x4000).contains(length) else {
+      // Keep only one reserved byte, which is what `close` expects.
       message.bytes.remove(at: start - 1)
       return message.close(start - 1)
     }
@@ -240,6 +245,7 @@ extension ByteCursor {
     write(UInt8(truncatingIfNeeded: length))
   }
 
+  /// Begins a span with two reserved bytes for its length, and writes its ids.
   @inline(__always) fileprivate mutating func writeStart(of context: TraceContext) {
     write(key: SpanField.span, length: 0)
     write(0)

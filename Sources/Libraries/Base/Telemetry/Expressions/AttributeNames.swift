@@ -37,6 +37,7 @@ enum AttributeNames {
     all["node.metadata.ISTIO_VERSION"] = (version, .string)
     for (peer, node) in [("downstream_peer", CallFact.source(.node)), ("upstream_peer", .destination(.node))] {
       all["\(peer).service"] = all["\(peer).canonical_service"]
+      // A peer has an Istio version only if its node is known, which means that it is in the mesh.
       all["\(peer).istio_version"] = (.choice(.isPresent(.fact(node)), version, otherwise: .constant(.missing)), .string)
     }
     for (name, fact) in [("host", ServiceFact.host), ("name", .name), ("namespace", .namespace)] {
@@ -48,6 +49,7 @@ enum AttributeNames {
   /// The attribute at a path, in which `a.b` and `a['b']` are the same.
   static func find(_ names: [String]) -> (node: ExpressionNode, kind: ValueKind)? {
     if let found = attributes[names.joined(separator: ".")] { return found }
+    // Try each split into a group of up to three names and a key, such as `request.headers` and `x-user`.
     for (count, key) in names.enumerated().prefix(4) {
       let rest = names[(count + 1)...]
       switch groups[names[..<count].joined(separator: ".")] {
@@ -84,7 +86,7 @@ enum AttributeNames {
     ("NODE_NAME", .node), ("CLUSTER_ID", .cluster), ("MESH_ID", .trustDomain),
   ]
 
-  /// Istio's filters have names of their own for the peer.
+  /// The names of a call's two ends, each with whether it means the source. The `_peer` names are those of Istio's filters.
   private static let ends = [("source", true), ("downstream_peer", true), ("destination", false), ("upstream_peer", false)]
 
   private static let workloadFacts: [(String, WorkloadFact)] = [

@@ -76,7 +76,9 @@ struct ExpressionEvaluation<Attributes: CallAttributes> {
     case .fact(let fact): return attributes.value(of: fact)
     case .own(let fact): return isServer.map { attributes.value(of: $0 ? .destination(fact) : .source(fact)) } ?? .missing
     case .filterValue(let value): return isServer.map { attributes.value(of: .filterValue(value, isOfServer: $0)) } ?? .missing
-    case .direction: return .int(isServer ?? (attributes.value(of: .isInbound) == .bool(true)) ? 1 : 2)
+    case .direction:
+      let isInbound = isServer ?? (attributes.value(of: .isInbound) == .bool(true))
+      return .int(isInbound ? 1 : 2)
     case .command(let command, let kind): return value(of: command, kind)
     case .not(let inner):
       guard case .bool(let value) = value(of: inner) else { return .missing }
@@ -115,6 +117,8 @@ struct ExpressionEvaluation<Attributes: CallAttributes> {
   }
 
   /// Evaluates `&&` or `||`. If either operand decides the result, the other is ignored even if it has no value.
+  ///
+  /// - Parameter decisive: the value with which one operand decides: false for `&&`, and true for `||`.
   private func joined(_ first: ExpressionNode, _ second: ExpressionNode, decisive: Bool) -> AttributeValue {
     let one = value(of: first)
     if one == .bool(decisive) { return one }

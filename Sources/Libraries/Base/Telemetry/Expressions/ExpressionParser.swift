@@ -110,6 +110,7 @@ struct ExpressionParser {
       throw scanner.unsupported("after in stands a list, or what has names, such as request.headers")
     }
     let names = try selectors(after: path) + [name]
+    // Testing whether a secret header is present does not reveal it.
     let readBefore = readsSecrets
     let member = try attribute(names)
     readsSecrets = readBefore
@@ -210,6 +211,7 @@ struct ExpressionParser {
     }
   }
 
+  /// Resolves an attribute, and notes what its evaluation needs. An unknown attribute has no value, and adds a warning.
   private mutating func attribute(_ names: [String]) throws(Failure) -> Typed {
     asksForCall = true
     let path = names.joined(separator: ".")
@@ -229,7 +231,7 @@ struct ExpressionParser {
     if case .own = found.node { asksForSide = true }
     if case .command(let command, _) = found.node {
       if command.asksForPast { asksForPast = true }
-      if (try? AccessLogFormat.refuseSecrets(command)) == nil { readsSecrets = true }
+      do { try AccessLogFormat.refuseSecrets(command) } catch { readsSecrets = true }
     }
     return (try term(found.node), found.kind)
   }
@@ -273,6 +275,7 @@ struct ExpressionParser {
     }
     switch name {
     case "has":
+      // Testing whether a secret header is present does not reveal it.
       let readBefore = readsSecrets
       let argument = try choice(pattern)
       readsSecrets = readBefore
@@ -312,6 +315,7 @@ struct ExpressionParser {
     }
   }
 
+  /// Counts a node against the limit on an expression's size, and returns it.
   private mutating func term(_ node: ExpressionNode) throws(Failure) -> ExpressionNode {
     terms += 1
     guard terms <= TelemetryLimits.expressionTermsMax else {

@@ -91,8 +91,9 @@ struct ExpressionScanner {
     let start = position
     while position < bytes.count, ASCII.isDigit(bytes[position]) { position += 1 }
     guard position > start else { return nil }
-    let isWhole = !(position + 1 < bytes.count && bytes[position] == ASCII.dot && ASCII.isDigit(bytes[position + 1]))
-    if !isWhole {
+    let hasFraction = position + 1 < bytes.count && bytes[position] == ASCII.dot && ASCII.isDigit(bytes[position + 1])
+    let isWhole = !hasFraction
+    if hasFraction {
       position += 1
       while position < bytes.count, ASCII.isDigit(bytes[position]) { position += 1 }
     }

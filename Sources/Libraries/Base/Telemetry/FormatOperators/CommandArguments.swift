@@ -72,13 +72,14 @@ extension CommandOperator {
     return FilterValue.state(key).mayExist ? .filterValue(.state(key)) : .absent
   }
 
-  /// `NAMESPACE:KEY:…`, or the same as a list in JSON.
+  /// Parses `NAMESPACE:KEY:…`, or the same as a list in JSON. Only filters' values and the dry-run results of Envoy's RBAC
+  /// filters exist here, such as `envoy.filters.http.rbac:istio_dry_run_deny_shadow_engine_result`.
   static func metadata(_ written: String) -> CommandOperator {
     let listed = (try? JSONValue(parsing: Array(written.utf8), limits: TelemetryLimits.argument))?.array?.compactMap(\.string)
     let words = listed ?? written.split(separator: ":", omittingEmptySubsequences: false).map(String.init)
     if FilterValue.metadata(words).mayExist { return .filterValue(.metadata(words)) }
-    let filters = ["envoy.filters.http.rbac": true, "envoy.filters.network.rbac": false]
-    guard words.count == 2, let isOfRequest = filters[words[0]] else { return .absent }
+    let isOfRequestByFilter = ["envoy.filters.http.rbac": true, "envoy.filters.network.rbac": false]
+    guard words.count == 2, let isOfRequest = isOfRequestByFilter[words[0]] else { return .absent }
     for (prefix, denies) in [("istio_dry_run_deny_", true), ("istio_dry_run_allow_", false)] where words[1].hasPrefix(prefix) {
       if let fact = DryRunFact(rawValue: String(words[1].dropFirst(prefix.count))) {
         return .dryRun(fact, denies: denies, ofRequest: isOfRequest)
@@ -98,7 +99,7 @@ extension CommandOperator {
     guard let from = TimePoint.names[words[0]], let to = TimePoint.names[words[1]] else {
       for word in words.prefix(2) where TimePoint.names[word] == nil && !TimePoint.absent.contains(word) {
         let near = Spelling.nearest(to: word, among: TimePoint.names.keys.sorted())
-        // Envoy accepts unknown names as custom time points that a filter may set.
+        // Envoy accepts unknown names as custom time points that a filter may set, so refuse only a misspelt built-in one.
         if let near, near != word, word.hasPrefix("DS_") || word.hasPrefix("US_") {
           throw CommandArgumentError(
             reason: "names '\(word.prefix(40))', which is no point in time", hint: "did you mean '\(near)'?")

@@ -83,7 +83,8 @@ public struct BoundedOperator: Hashable, Sendable {
   public let max: Int?
 }
 
-/// Points in the life of a request (Envoy, `COMMON_DURATION`).
+/// Points in the life of a request (Envoy, `COMMON_DURATION`). The *request* comes from the client, and a *try* *sends* it
+/// upstream. The *response* comes from upstream, and the *answer* goes to the client.
 public enum TimePoint: Hashable, Sendable {
   case requestBegan, requestEnded, tryBegan, sendBegan, sendEnded, responseBegan, responseEnded, answerBegan, answerEnded
   case now
@@ -184,6 +185,7 @@ extension CommandOperator {
 }
 
 extension TimePoint {
+  /// Whether the proxy has to note this moment specially, so that it can be logged when the request ends.
   fileprivate var isPast: Bool {
     switch self {
     case .requestBegan, .requestEnded, .tryBegan, .answerEnded, .now: false

@@ -87,20 +87,19 @@ extension CommandOperator {
   ]
 
   private static let certificates: [String: CommandOperator] = {
-    let both: [(String, CertificateFact)] = [
-      ("URI_SAN", .uris), ("DNS_SAN", .dnsNames), ("IP_SAN", .addresses), ("EMAIL_SAN", .emails), ("SUBJECT", .subject),
-    ]
-    let peers: [(String, CertificateFact)] = [
+    let alternativeNames: [(String, CertificateFact)] = [("URI_SAN", .uris), ("DNS_SAN", .dnsNames), ("IP_SAN", .addresses)]
+    let ofBothEnds: [(String, CertificateFact)] = alternativeNames + [("EMAIL_SAN", .emails), ("SUBJECT", .subject)]
+    let ofPeerOnly: [(String, CertificateFact)] = [
       ("ISSUER", .issuer), ("SERIAL", .serial), ("FINGERPRINT_256", .sha256), ("FINGERPRINT_1", .sha1), ("CERT", .pem),
       ("CHAIN_SERIALS", .chainSerials), ("CHAIN_FINGERPRINTS_256", .chainSHA256), ("CHAIN_FINGERPRINTS_1", .chainSHA1),
     ]
     var all: [String: CommandOperator] = [:]
-    for (name, fact) in both {
+    for (name, fact) in ofBothEnds {
       all["DOWNSTREAM_PEER_\(name)"] = .certificate(.client, .peer, fact)
       all["DOWNSTREAM_LOCAL_\(name)"] = .certificate(.client, .own, fact)
     }
-    for (name, fact) in peers { all["DOWNSTREAM_PEER_\(name)"] = .certificate(.client, .peer, fact) }
-    for (name, fact) in both.prefix(3) {
+    for (name, fact) in ofPeerOnly { all["DOWNSTREAM_PEER_\(name)"] = .certificate(.client, .peer, fact) }
+    for (name, fact) in alternativeNames {
       all["UPSTREAM_PEER_\(name)"] = .certificate(.upstream, .peer, fact)
       all["UPSTREAM_LOCAL_\(name)"] = .certificate(.upstream, .own, fact)
     }
@@ -145,6 +144,8 @@ extension CommandOperator {
       "METADATA": Row(.required) { $0.hasPrefix("DYNAMIC:") ? metadata(String($0.trimmingPrefix("DYNAMIC:"))) : .absent },
       "FILTER_STATE": Row(.required, filterState), "UPSTREAM_FILTER_STATE": .absent(.required),
       "CEL": Row(.required) { text in
+        // An attribute that only Envoy knows would give a wrong value here.
+        // A slip has no value in Envoy either, so it may stay.
         guard let expression = try? AttributeExpression(text, allowsUnknown: true), !expression.asksForSide,
           expression.unknownAttributes == expression.slips
         else { return .absent }

@@ -152,6 +152,8 @@ private struct CivilTime {
     "January", "February", "March", "April", "May", "June", "July", "August", "September", "October", "November", "December",
   ]
 
+  /// Expands a compound directive such as `H:M:S`, in which each letter is a directive and all other characters stand as they
+  /// are.
   private func joined(_ directives: String) -> String {
     var text = ""
     for byte in directives.utf8 {

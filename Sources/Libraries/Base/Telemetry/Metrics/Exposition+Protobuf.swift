@@ -11,6 +11,7 @@ extension Exposition {
     case histogram = 4
   }
 
+  /// Appends one `MetricFamily` message after its length. `metrics` writes the family's series.
   private static func append(
     _ name: String, _ help: String, _ type: WireType, to out: inout [UInt8], _ metrics: (inout ProtobufWriter) -> Void
   ) {
@@ -39,7 +40,9 @@ extension Exposition {
             metric.label(name, shown(value))
           }
           switch series.value {
-          case .number(let value): metric.write(type == .counter ? 3 : 2) { $0.write(1, fixed: value.bitPattern) }
+          case .number(let value):
+            let valueField = type == .counter ? 3 : 2
+            metric.write(valueField) { $0.write(1, fixed: value.bitPattern) }
           case .histogram(let counts, let sum):
             guard let scale = family.scale else { return }
             metric.write(7) { $0.histogram(counts, Double(sum) / Double(scale.unitsPerShown), scale.shownBounds, series) }
@@ -85,6 +88,7 @@ extension ProtobufWriter {
     }
   }
 
+  /// Writes a `Histogram`: its count, its sum and the cumulative classic buckets, and then the native buckets if it has any.
   fileprivate mutating func histogram(_ counts: [UInt64], _ sum: Double, _ bounds: [Double], _ series: MetricSeries) {
     let total = counts.reduce(0, &+)
     write(1, total)
@@ -110,10 +114,10 @@ extension ProtobufWriter {
 
   /// Writes the spans of non-empty buckets, each with its offset from the previous one, and the delta-encoded counts.
   private mutating func spans(_ native: NativeBuckets) {
-    var end = 0
+    var previousSpanEnd = 0
     var index = 0
     var deltas: [Int] = []
-    var last = 0
+    var previousCount = 0
     while index < native.counts.count {
       guard native.counts[index] > 0 else {
         index += 1
@@ -121,16 +125,16 @@ extension ProtobufWriter {
       }
       let start = index
       while index < native.counts.count, native.counts[index] > 0 {
-        deltas.append(Int(native.counts[index]) - last)
-        last = Int(native.counts[index])
+        deltas.append(Int(native.counts[index]) - previousCount)
+        previousCount = Int(native.counts[index])
         index += 1
       }
       let first = native.first + start
       write(12) { span in
-        span.write(1, UInt64(Self.zigzag(first - end)))
+        span.write(1, UInt64(Self.zigzag(first - previousSpanEnd)))
         span.write(2, UInt64(index - start))
       }
-      end = first + (index - start)
+      previousSpanEnd = first + (index - start)
     }
     if deltas.isEmpty {
       // An empty span marks a native histogram that has observed only zeros.

@@ -3,6 +3,7 @@ import Primitives
 /// Text that occurs many times in a metrics page.
 final class RepeatedText {
   let bytes: [UInt8]
+  /// The CRC state after this text alone, starting from zero.
   fileprivate let remainder: UInt32
   /// Four tables, one per byte of the CRC state, that advance it past this text. If empty, the text has to be read.
   fileprivate let shift: [UInt32]
@@ -55,16 +56,20 @@ struct GzipChecksum {
     RepeatedText(bytes, remainder: remainder(of: bytes.span, after: 0), shift: shiftTable(for: bytes.count))
   }
 
+  /// Returns the `RepeatedText.shift` for texts of this length. The entry at `256 * place + byte` is what that byte of the
+  /// state becomes after `length` zero bytes. Returns an empty table if the cache is full.
   private mutating func shiftTable(for length: Int) -> [UInt32] {
     if let known = shiftTables[length] { return known }
     guard shiftTables.count < Self.shiftTablesMax else { return [] }
     var made = [UInt32](repeating: 0, count: 4 * 256)
+    // First fill in the entries of single bits.
     // In this bit-reflected CRC, the highest bit represents the polynomial 1, and each lower bit is x times the previous.
     var shifted = remainder(of: [UInt8](repeating: 0, count: length).span, after: 1 << 31)
     for bit in (0..<32).reversed() {
       made[(bit / 8) << 8 | 1 << (bit % 8)] = shifted
       shifted = Self.timesX(shifted)
     }
+    // By linearity, every other entry is the XOR of two earlier ones: that of its lowest bit, and that of its remaining bits.
     for index in made.indices where index & 0xFF != 0 {
       let lowest = index & -index
       if lowest != index & 0xFF { made[index] = made[index ^ lowest] ^ made[index & ~0xFF | lowest] }
@@ -73,6 +78,7 @@ struct GzipChecksum {
     return made
   }
 
+  /// Multiplies by x modulo the CRC's polynomial, which advances the state by one zero bit.
   private static func timesX(_ value: UInt32) -> UInt32 { value >> 1 ^ polynomial & (0 &- (value & 1)) }
 
   @inline(__always) private func remainder(of text: RepeatedText, after start: UInt32) -> UInt32 {
@@ -100,11 +106,11 @@ struct GzipChecksum {
     }
     // Process the remaining bytes in a single slicing step as well.
     let rest = bytes.count &- index
-    var before = sum
+    var unreadState = sum
     var result = rest < 4 ? sum &>> UInt32(8 &* rest) : 0
     for place in 0..<rest {
-      result ^= table[(rest &- 1 &- place) &<< 8 | Int(UInt8(truncatingIfNeeded: before) ^ bytes[index &+ place])]
-      before >>= 8
+      result ^= table[(rest &- 1 &- place) &<< 8 | Int(UInt8(truncatingIfNeeded: unreadState) ^ bytes[index &+ place])]
+      unreadState >>= 8
     }
     return result
   }

@@ -13,7 +13,9 @@ struct GzipWriter {
   private var hasBegun = false
   private var codes = DeflateCodes()
   private var checksum = GzipChecksum()
+  /// The uncompressed bytes so far.
   private var length = 0
+  /// The uncompressed output ends with `lastText` followed by `lastLabels`.
   private var lastText: [UInt8] = []
   private var lastLabels = RepeatedText([])
 
@@ -24,25 +26,32 @@ struct GzipWriter {
 
   /// Compresses `text` followed by the labels, and empties `text`.
   mutating func write(_ text: inout [UInt8], labels repeated: RepeatedText) {
-    if !exchange(&hasBegun, with: true) { out += [0x1F, 0x8B, 8, 0, 0, 0, 0, 0, 0, 0xFF] }
+    if !hasBegun {
+      hasBegun = true
+      // The gzip header: magic number, deflate, no flags, no time, and an unknown operating system.
+      out += [0x1F, 0x8B, 8, 0, 0, 0, 0, 0, 0, 0xFF]
+    }
     let labels = repeated.bytes
     let isRepeated = repeated === lastLabels
+    // The new labels begin this far after the last ones. So the `shared` bytes, with which both texts end, are as far apart.
     let distance = lastLabels.bytes.count + text.count
     let isInReach = distance + labels.count <= DeflateCodes.distanceMax && distance > 0
     let shared = isInReach ? Self.commonSuffix(text.span, lastText.span) : 0
     checksum.add(text.span)
     checksum.add(repeated)
     if isRepeated, isInReach, shared + labels.count >= DeflateCodes.copyLengths.lowerBound {
+      // One back-reference covers the end of the text and all the labels.
       out.append(atMost: DeflateCodes.bytesMax(for: text.count + labels.count)) { out in
         codes.write(text.span.extracting(droppingLast: shared), to: &out)
         codes.copy(shared + labels.count, distance: distance, to: &out)
       }
     } else {
-      let before = exchange(&lastLabels, with: repeated).bytes
+      let previousLabels = exchange(&lastLabels, with: repeated).bytes
+      let reachableBytes: Int = isInReach ? .max : 0
       out.append(atMost: DeflateCodes.bytesMax(for: text.count + labels.count)) { out in
         codes.write(text.span.extracting(droppingLast: shared), to: &out)
         codes.write(text.span.extracting(last: shared), distance: distance, to: &out)
-        codes.write(labels.span, like: before.span.extracting(first: isInReach ? .max : 0), distance: distance, to: &out)
+        codes.write(labels.span, like: previousLabels.span.extracting(first: reachableBytes), distance: distance, to: &out)
       }
     }
     length += text.count + labels.count
@@ -116,11 +125,13 @@ private struct DeflateCodes {
     return UInt16(reversed(code, count) << 4 | count)
   }
   private let distanceCodes = (0..<30).map { UInt8(reversed($0, 5)) }
+  /// Begins with the block's header: one bit for "final", and two for "fixed codes".
   private var pending = PendingBits(bits: 0b011, count: 3)
 
   /// An upper bound on the encoded size of `count` bytes. The shortest back-reference takes up to 25 bits.
   static func bytesMax(for count: Int) -> Int { count + count / 4 + 24 }
 
+  /// Encodes bytes as literals. Six codes of up to nine bits fit into one call of `PendingBits.write`.
   @inline(__always) mutating func write(_ bytes: Span<UInt8>, to out: inout ByteCursor) {
     var index = 0
     while index < bytes.count {
@@ -147,26 +158,30 @@ private struct DeflateCodes {
   @inline(__always) mutating func copy(_ count: Int, distance: Int, to out: inout ByteCursor) {
     let shortest = Self.copyLengths.lowerBound
     let longest = Self.copyLengths.upperBound
+    // A distance is a code of five bits followed by `extra` bits (RFC 1951 3.2.5). `distanceBits` holds both.
     let back = distance &- 1
     let extra = max(0, Self.log2(back) &- 1)
     let code = Int(distanceCodes[2 &* extra &+ back &>> extra])
-    let place = code | (back & (1 &<< extra &- 1)) &<< 5
-    let whole = Int(symbols[Self.longestCopy])
+    let distanceBits = code | (back & (1 &<< extra &- 1)) &<< 5
+    let longestEntry = Int(symbols[Self.longestCopy])
     var rest = count
+    // Write copies of the longest length, as long as enough is left for another copy. The rest takes one or two copies.
     while rest >= longest &+ shortest {
-      pending.write(place &<< (whole & 15) | whole >> 4, (whole & 15) &+ 5 &+ extra, to: &out)
+      pending.write(distanceBits &<< (longestEntry & 15) | longestEntry >> 4, (longestEntry & 15) &+ 5 &+ extra, to: &out)
       rest &-= longest
     }
     while rest > 0 {
       let length = rest <= longest ? rest : rest &- shortest
       write(length: length, to: &out)
-      pending.write(place, 5 &+ extra, to: &out)
+      pending.write(distanceBits, 5 &+ extra, to: &out)
       rest &-= length
     }
   }
 
   /// Encodes a label set using back-references to a similar one, `old`, which starts `distance` bytes earlier.
   mutating func write(_ new: Span<UInt8>, like old: Span<UInt8>, distance: Int, to out: inout ByteCursor) {
+    // `here` walks through `new`, and `there` through `old`. Each round copies the run that both share, and then writes the
+    // differing value as literals up to its closing quote, where both label sets line up again.
     var here = 0
     var there = 0
     while here < new.count, there < old.count {
@@ -194,6 +209,7 @@ private struct DeflateCodes {
     if pending.count > 0 { out.write(UInt8(truncatingIfNeeded: pending.bits)) }
   }
 
+  /// Encodes a back-reference's length as a symbol and extra bits (RFC 1951 3.2.5).
   @inline(__always) private mutating func write(length: Int, to out: inout ByteCursor) {
     if length == Self.copyLengths.upperBound { return write(symbol: Self.longestCopy, to: &out) }
     let above = length - Self.copyLengths.lowerBound

@@ -69,6 +69,7 @@ public struct MetricSeries: Hashable, Sendable {
 
   fileprivate mutating func add(_ other: MetricSeries) {
     value.add(other.value)
+    // The sum has native buckets only if both series do. Of two exemplars for one bucket, the later one stays.
     if let more = other.native { native?.add(more) } else { native = nil }
     for exemplar in other.exemplars {
       guard let known = exemplars.firstIndex(where: { $0.bucket == exemplar.bucket }) else {

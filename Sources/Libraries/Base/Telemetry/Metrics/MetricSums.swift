@@ -19,33 +19,36 @@ struct MetricSums {
   private var table = SeriesTable()
 
   mutating func add(_ worker: MetricsReading) {
-    var numbers: [Int] = []
-    numbers.reserveCapacity(worker.flows.count)
+    // Each worker numbers its flows and rows in its own way. These two tables translate them to indices of `flows` and `sums`.
+    var flowOfWorkerFlow: [Int] = []
+    var sumOfRow: [Int] = []
+    flowOfWorkerFlow.reserveCapacity(worker.flows.count)
     flowIndex.reserveCapacity(worker.flows.count)
     flows.reserveCapacity(worker.flows.count)
     sums.reserveCapacity(worker.http.count + worker.tcp.count)
     worker.flows.forEach { _, labels in
-      if let known = flowIndex[labels] { return numbers.append(known) }
+      if let known = flowIndex[labels] { return flowOfWorkerFlow.append(known) }
       flowIndex[labels] = flows.count
-      numbers.append(flows.count)
+      flowOfWorkerFlow.append(flows.count)
       flows.append(labels)
     }
-    var rows: [Int] = []
-    rows.reserveCapacity(worker.http.count)
+    sumOfRow.reserveCapacity(worker.http.count)
     worker.http.series.forEach { row, series in
       let native = row < worker.native.count ? worker.native[row] : nil
-      rows.append(add(numbers[Int(series.flow)], series.outcome, worker.http.cells.row(row), native))
+      let sum = add(flowOfWorkerFlow[Int(series.flow)], series.outcome, worker.http.cells.row(row), native)
+      sumOfRow.append(sum)
     }
     worker.tcp.series.forEach { row, series in
-      _ = add(numbers[Int(series.flow)], series.outcome, worker.tcp.cells.row(row), nil)
+      _ = add(flowOfWorkerFlow[Int(series.flow)], series.outcome, worker.tcp.cells.row(row), nil)
     }
     for (place, request) in worker.exemplars {
-      let sum = rows[place.row]
+      let sum = sumOfRow[place.row]
       if let known = sums[sum].exemplars[place.bucket], known.unixMilliseconds > request.unixMilliseconds { continue }
       sums[sum].exemplars[place.bucket] = request
     }
   }
 
+  /// Adds one worker's row to the sum of its series, and returns the index of that sum.
   private mutating func add(
     _ flow: Int, _ outcome: RequestOutcome, _ cells: ArraySlice<UInt64>, _ native: NativeHistograms?
   ) -> Int {
@@ -69,6 +72,7 @@ struct MetricSums {
     var values: [String]
   }
 
+  /// One of Istio's standard metrics, and where its counters are in a row.
   private struct Standard {
     var metric: StandardMetric
     var name: String
@@ -114,6 +118,7 @@ struct MetricSums {
 
   /// The metric families sorted by name, each with its series sorted by labels.
   var families: [MetricFamily] {
+    // Rank the flows once, so that series of different flows are ordered by an integer instead of by their many labels.
     let flowValues = flows.map(StandardLabels.values)
     let order = flows.indices.sorted { MetricFamily.precedes(flowValues[$0], flowValues[$1]) }
     var rank = [Int](repeating: 0, count: flows.count)
@@ -155,7 +160,7 @@ struct MetricSums {
       }
       if let histogram = standard.histogram {
         series.native = sum.native?[histogram.number]
-        if histogram.number == 0, !sum.exemplars.isEmpty { series.exemplars = sum.exemplars.map(Exemplar.init) }
+        if standard.metric == .requestDuration, !sum.exemplars.isEmpty { series.exemplars = sum.exemplars.map(Exemplar.init) }
       }
       family.series.append(series)
     }

@@ -14,6 +14,7 @@ public struct RequestMetrics: Sendable {
   public static let bytesScale = HistogramScale(shownBounds: shownBounds)
 
   public static let buckets = shownBounds.count + 1
+  /// A histogram takes one counter for each bucket, and one for the sum.
   static let histogramCells = buckets + 1
   /// The offset of the two gRPC message counters in an HTTP series, after the request count and three histograms.
   static let messagesAt = 1 + 3 * histogramCells
@@ -47,6 +48,7 @@ public struct RequestMetrics: Sendable {
 
   private mutating func index(of labels: FlowLabels) -> UInt32 {
     if let known = flowOf[labels] { return known }
+    // Clients choose the hosts of unregistered services, so only a limited number of those keep their name.
     var kept = labels
     if !labels.service.isRegistered, !unregisteredServices.contains(labels.service.host) {
       if unregisteredServices.count < TelemetryLimits.unregisteredServicesMax {

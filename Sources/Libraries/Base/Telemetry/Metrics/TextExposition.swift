@@ -16,6 +16,7 @@ struct TextExposition {
     gzip = isCompressed ? GzipWriter() : nil
   }
 
+  /// The output since `beginPart`. A page is produced in parts, so that it need not be in memory as a whole.
   var part: [UInt8] { gzip?.out ?? out }
 
   mutating func beginPart() {
@@ -80,6 +81,7 @@ struct TextExposition {
   /// The text of each bucket's line between the other labels and the count.
   private struct Bounds {
     var text: [UInt8] = []
+    /// The offset in `text` at which each bucket's text begins, followed by the end of the last.
     var starts = [0]
 
     init(_ scale: HistogramScale?) {
@@ -91,12 +93,16 @@ struct TextExposition {
   }
 
   /// Appends the buckets of a histogram, and returns its count.
+  ///
+  /// All lines begin with the same name and labels. With gzip, only the first line spells them out. For the others, `cuts`
+  /// notes where they belong, and `GzipWriter.repeatLine` inserts back-references there.
   private mutating func append(
     _ name: RepeatedText, _ labels: RepeatedText, _ bounds: Bounds, _ counts: [UInt64], _ exemplars: [Exemplar]
   ) -> UInt64 {
     let repeats = gzip != nil && name.bytes.count + labels.bytes.count <= GzipWriter.lineStartBytesMax
     let showsExemplars = isOpenMetrics && !exemplars.isEmpty
-    let skipped = labels.bytes.isEmpty ? 1 : 0
+    // Each bound's text begins with a comma, which must go if `le` is the only label.
+    let skippedComma = labels.bytes.isEmpty ? 1 : 0
     var cumulative = UInt64(0)
     var next = 0
     while next < counts.count {
@@ -112,7 +118,7 @@ struct TextExposition {
         for index in first..<end {
           if repeats, index > 0 { cuts.append(length) }
           cumulative &+= counts[index]
-          let bound = (bounds.starts[index] + skipped)..<bounds.starts[index + 1]
+          let bound = (bounds.starts[index] + skippedComma)..<bounds.starts[index + 1]
           lines.write(bounds.text.span.extracting(bound))
           lines.write(decimal: cumulative)
           lines.write(ASCII.newline)
@@ -121,6 +127,7 @@ struct TextExposition {
       }
       next = end
       guard showsExemplars, let exemplar = exemplars.first(where: { $0.bucket == first }) else { continue }
+      // The exemplar goes before the line's newline.
       out.removeLast()
       append(exemplar)
       out.append(ASCII.newline)
