@@ -66,7 +66,9 @@ public actor ClusterNode {
     let deadline = RemoteCall.outboundDeadline(now: .now)
     let names = try await node.retry(until: deadline, pause: Self.joinPause) { try await contact(seed) }
     try await node.retry(until: deadline) {
-      if names.isEmpty || names.contains(where: { gossip?.member($0)?.state == .alive }) { return }
+      // `contact` returns no name if the seed is this node itself.
+      let isOwnSeed = names.isEmpty
+      if isOwnSeed || names.contains(where: { gossip?.member($0)?.state == .alive }) { return }
       throw MeshError(.timeout, "\(seed) has not sent its members; a seed has to be a ClusterNode")
     }
   }
@@ -142,7 +144,11 @@ public actor ClusterNode {
   /// and gossip still reports the death of its previous process.
   private func updateGone() {
     guard let all = gossip?.members else { return }
-    system.update(gone: Set(all.filter { !$0.state.isLive && linked[$0.name, default: 0] <= $0.incarnation }.map(\.name)))
+    let gone = all.filter { member in
+      let hasRestarted = linked[member.name, default: 0] > member.incarnation
+      return !member.state.isLive && !hasRestarted
+    }
+    system.update(gone: Set(gone.map(\.name)))
   }
 
   private func membersChanged() {

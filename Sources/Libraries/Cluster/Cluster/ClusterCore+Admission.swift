@@ -34,7 +34,9 @@ extension ClusterCore {
     let join = TokenJoin(token: JoinTokenID(token), node: admitted, certificate: authority, at: clock.milliseconds())
     newcomers.joins[node] = join
     settleJoins()
-    if newcomers.joins[node] != nil { proposeJoin(join) }
+    // The log may have decided already, in which case `settleJoins` has removed the join.
+    let isUndecided: Bool = newcomers.joins[node] != nil
+    if isUndecided { proposeJoin(join) }
   }
 
   /// Whether the peer is authoritative for the cluster: any control node, or any node while this one has no log.
@@ -70,21 +72,23 @@ extension ClusterCore {
   /// Repeats proposals that an election may have lost, and closes links to nodes that turn out not to be members.
   func lookAfterAdmissions() {
     let trust = raft.state.trust
-    let known = trust.nodes
+    let trustedNodes = trust.nodes
     settleJoins()
     for (node, join) in newcomers.joins where (newcomers.vouchAgainAt[node] ?? .zero) <= loop.now { proposeJoin(join) }
+    // A peer's claim to be a member can be checked once this node has the trust bundle's version that the peer named.
     for (node, version) in newcomers.laterMembers where version <= trust.version.number {
       newcomers.laterMembers[node] = nil
-      if !known.contains(node) { part(from: node, reason: "\(node) was removed from the cluster") }
+      if !trustedNodes.contains(node) { part(from: node, reason: "\(node) was removed from the cluster") }
     }
-    guard leader != nil, known.contains(local.name), membershipStatus.desiredState != .gone else { return }
+    guard leader != nil, trustedNodes.contains(local.name), membershipStatus.desiredState != .gone else { return }
+    // The remaining duties are those of an admitted node.
     let admittedAt: Instant = newcomers.admittedAt ?? loop.now
     newcomers.admittedAt = admittedAt
     // Keep the join token until peers have applied this node's admission, since they accept it only by the token until then.
     if loop.now - admittedAt >= batchTime { links.retireToken() }
     announceControlKey()
     // Propose the seeds' admission from here: a leader that joined by token has no cluster file that lists them.
-    newcomers.introduced = newcomers.introduced.filter { !known.contains($0) && raft.state.nodes[$0] == nil }
+    newcomers.introduced = newcomers.introduced.filter { !trustedNodes.contains($0) && raft.state.nodes[$0] == nil }
     for seed in local.listed where newcomers.introduced.contains(seed.name) && raft.state.desiredState(of: seed.name) != .gone {
       proposeQuietly(.admitNode(AdmittedNode(name: seed.name, address: seed.address.host, locality: "", canIssue: true)))
     }

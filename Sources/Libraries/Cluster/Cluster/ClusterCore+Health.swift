@@ -68,21 +68,29 @@ extension ClusterCore {
     // A lagging peer may not know yet that this former voter was readmitted with a token.
     let isReadmitted = code == .formerVoter && QuorumRecovery.isReadmitted(local.name, in: raft.state)
     guard speaksForCluster(node) else { return }
-    let before = membershipStatus.exclusion
+    let previousExclusion = membershipStatus.exclusion
     let isAlone = !linkLedger.linked.contains(where: speaksForCluster) && !raft.isLeader
     if let reason = membershipStatus.refused(by: node, isReadmitted ? .declined : code, text, isAlone: isAlone) {
       withdraw(reason)
     }
-    if membershipStatus.exclusion != before { publish(.members) }
+    if membershipStatus.exclusion != previousExclusion { publish(.members) }
   }
 
+  /// Records a refused link under the name of the node that it concerns, if that name can be believed.
+  ///
+  /// - Parameters:
+  ///   - byPeer: whether the peer refused this node. Otherwise this node refused the peer.
+  ///   - claimed: the name that the peer gave.
   func noteRefusal(_ code: LinkRejection, byPeer: Bool, of claimed: NodeName, at address: SocketAddress, _ text: String) {
     guard let host = address.ip.map({ "\($0)" }), let kind = Refusal.Kind(code, byPeer: byPeer) else { return }
-    let expected = peers.seeds.first { $0.hosts.all.contains(host) }?.name
-    let node = code == .identityMismatch || claimed == local.name ? expected : claimed
-    guard let node, kind == .copy || !linkLedger.linked.contains(node) else { return }
+    let nodeAtHost = peers.seeds.first { $0.hosts.all.contains(host) }?.name
+    let isClaimUnusable: Bool = code == .identityMismatch || claimed == local.name
+    guard let node = isClaimUnusable ? nodeAtHost : claimed else { return }
+    // A node that has a link is not shut out. Only a refused copy of it is worth recording.
+    guard kind == .copy || !linkLedger.linked.contains(node) else { return }
     // Any peer can claim a name. Only these rejection codes occur after the peer has authenticated.
-    guard node == expected || kind == .copy || [.declined, .formerVoter].contains(code) else { return }
+    let isAuthenticated: Bool = kind == .copy || code == .declined || code == .formerVoter
+    guard node == nodeAtHost || isAuthenticated else { return }
     let refusal = Refusal(of: node, at: host, node == claimed ? kind : .unproved, reason: LinkRefusal.reason(in: text))
     let wasBarred = isBarred(node, at: host)
     linkLedger.note(refusal, at: EventLoop.monotonicNow())
@@ -92,8 +100,8 @@ extension ClusterCore {
   func noteLink(to node: NodeName, at address: SocketAddress) {
     let host = address.ip.map { "\($0)" } ?? ""
     // A dual-stack host that has rebooted may have been refused at its other address.
-    let known = membership.member(node)?.hosts.all ?? []
-    linkLedger.opened(to: node, at: known.contains(host) ? known : [host])
+    let memberHosts = membership.member(node)?.hosts.all ?? []
+    linkLedger.opened(to: node, at: memberHosts.contains(host) ? memberHosts : [host])
   }
 
   /// Whether connections from this node and host are refused, in which case gossip must reject it too.

@@ -13,6 +13,7 @@ extension ClusterCore {
     var nodes = state.trust.nodes.union(state.configuration.members)
     nodes.formUnion(membership.members.filter(\.state.isLive).map(\.name))
     let entries = Dictionary(registry.registry.nodes.map { ($0.owner, $0.entry) }) { first, _ in first }
+    // A leader that joined by token has no cluster file that lists the founders, so all nodes count.
     let founders = local.hasJoined ? nodes : Set(local.listed.map(\.name) + [local.name])
     guard let check = IdentityRule.agreedSecret(of: nodes, founders: founders, entries) else { return }
     proposeQuietly(.identify(ClusterIdentity(id: id, secret: SecretFingerprint(check: check))))

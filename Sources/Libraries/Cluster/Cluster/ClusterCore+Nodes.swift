@@ -11,6 +11,7 @@ extension ClusterCore {
   func keepHouse() {
     guard !isStopped else { return }
     loop.schedule(after: .seconds(1)) { [weak self] in self?.keepHouse() }
+    // While nothing changes, a follower that sponsors no join skips most rounds.
     let isDue: Bool = publisher.countQuietLook()
     guard raft.isLeader || !newcomers.joins.isEmpty || isDue else { return }
     partFromTheShutOut()
@@ -25,8 +26,9 @@ extension ClusterCore {
   }
 
   func updatePeers() {
-    let hasOtherPeers: Bool = peers.update(raft.state, hasLeader: leader != nil)
-    if chooseNeighbours(among: livePeers) || hasOtherPeers { publish(.raft) }
+    let seedsChanged: Bool = peers.update(raft.state, hasLeader: leader != nil)
+    let neighboursChanged: Bool = chooseNeighbours(among: livePeers)
+    if neighboursChanged || seedsChanged { publish(.raft) }
   }
 
   /// Saves peer addresses soon: after the next crash, a new node may be the only member still at a known address.
@@ -113,25 +115,25 @@ extension ClusterCore {
   /// Closes links to banned nodes. A node removed while running reconnects quickly, possibly before its name is barred.
   private func partFromTheShutOut() {
     guard raft.state.desiredStates.values.contains(.gone) else { return }
-    let known = raft.state.trust.nodes
-    for node in linkLedger.linked.sorted() where raft.state.desiredState(of: node) == .gone && !known.contains(node) {
+    let trustedNodes = raft.state.trust.nodes
+    for node in linkLedger.linked.sorted() where raft.state.desiredState(of: node) == .gone && !trustedNodes.contains(node) {
       part(from: node, reason: "\(node) was shut out of the cluster")
     }
   }
 
   /// Drops dead members that are no longer in the log. A live node that is not in the log is still joining.
   private func forgetTheRemoved() {
-    let known = raft.state.trust.nodes
-    guard known.contains(local.name) else { return }
-    registry.readmit(known)
-    for member in membership.members where member.name != local.name && !known.contains(member.name) {
+    let trustedNodes = raft.state.trust.nodes
+    guard trustedNodes.contains(local.name) else { return }
+    registry.readmit(trustedNodes)
+    for member in membership.members where member.name != local.name && !trustedNodes.contains(member.name) {
       guard !member.state.isLive else { continue }
       links.disconnect(member.name, reason: "\(member.name) was removed from the cluster")
       membership.forget(member.name)
       registry.forget(member.name)
     }
     // Also drop removed nodes' registry entries, which may have come from a peer that did not yet know of the removal.
-    let strangers = registry.registry.ownersWithEntries.filter { $0 != local.name && !known.contains($0) }
+    let strangers = registry.registry.ownersWithEntries.filter { $0 != local.name && !trustedNodes.contains($0) }
     let live = strangers.isEmpty ? [] : Set(livePeers)
     for owner in strangers where !live.contains(owner) { registry.forget(owner) }
   }

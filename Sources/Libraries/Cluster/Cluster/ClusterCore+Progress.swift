@@ -19,16 +19,18 @@ extension ClusterCore {
     }
   }
 
+  /// Sends this node's progress to the live voters that lack it.
+  /// If they cannot collect it, also schedules a new registry entry.
   func reportProgress() {
-    guard let written = registry.registry.progress(of: local.name, reported: nil) else { return }
-    let own = NodeProgress(
+    guard let inEntry = registry.registry.progress(of: local.name, reported: nil) else { return }
+    let current = NodeProgress(
       revisionServed: ownEntries.node.revisionServed, trustBundleVersion: ownEntries.node.trustBundleVersion,
-      entryVersion: written.entryVersion)
-    let before: NodeProgress? = progress.table[local.name]
-    progress.advance(to: own)
+      entryVersion: inEntry.entryVersion)
+    let lastReported: NodeProgress? = progress.table[local.name]
+    progress.advance(to: current)
     progress.tell(liveVoters)
-    if before != own { progressChanged() }
-    guard own != written, needsProgressInEntry else { return }
+    if lastReported != current { progressChanged() }
+    guard current != inEntry, needsProgressInEntry else { return }
     progress.updateEntryLater(liveMembers: membership.liveCount) { [weak self] in
       if let self, !isStopped, needsProgressInEntry { try? ownEntries.publishNode() }
     }
@@ -51,6 +53,7 @@ extension ClusterCore {
 
   func receiveProgress(_ bytes: [UInt8], from node: NodeName) {
     guard let message = try? ProgressMessage(decoding: bytes) else { return }
+    // A request for the table is small, so charge its sender for the size of the answer.
     let cost: Int = if case .ask = message { progress.table.count * ClusterLimits.progressEntryBytes } else { bytes.count }
     guard membership.admits(bytes: cost, from: node) else { return }
     progress.receive(message, from: node)

@@ -44,7 +44,8 @@ extension ClusterCore {
     let now = ContinuousClock.now
     let view = publisher.latest
     let isLost = !view.quorum.isReachable
-    guard now >= deadline || (view.isWaitFutile && started.duration(to: now) > ClusterLimits.quorumTimeout) else { return nil }
+    let hasWaitedInVain = view.isWaitFutile && started.duration(to: now) > ClusterLimits.quorumTimeout
+    guard now >= deadline || hasWaitedInVain else { return nil }
     guard isLost else {
       return MeshError(.timeout, "the voters elected no leader in time; see: mesh-node status")
     }
@@ -131,6 +132,7 @@ extension ClusterCore {
         if let timer = waiting.timer { loop.cancel(timer) }
         waiting.settle(result)
       }
+      // The read may have completed at once, and then needs no timer.
       guard waiting.continuation != nil else { return }
       waiting.timer = loop.schedule(after: max(.zero, ContinuousClock.now.duration(to: deadline))) {
         waiting.settle(.failure(MeshError(.timeout, "a majority of the voters did not answer in time")))

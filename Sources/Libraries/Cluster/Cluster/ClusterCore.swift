@@ -149,6 +149,7 @@ final class ClusterCore {
 
   func send(_ kind: FrameKind, _ lane: Lane, _ body: [UInt8], to node: NodeName) {
     guard let link = links.link(to: node) else { return }
+    // A frame's id carries this node's generation plus one, because nodes of 0.3 and older send zero.
     _ = links.send(Frame(kind: kind, lane: lane, id: raft.state.generation.number + 1, body: body), on: link)
   }
 
@@ -212,7 +213,8 @@ final class ClusterCore {
     if changes.contains(where: \.concernsDialling) { updatePeersSoon() }
     candidatesChangedSoon()
     guard changes.allSatisfy({ UpdateBatching.mayWait(memberFrom: $0.old, to: $0.new) }) else { return publish(.members) }
-    publish(.members, gap: changes.allSatisfy { $0.old == nil } ? batchGap : .zero)
+    let areAllNewMembers: Bool = changes.allSatisfy { $0.old == nil }
+    publish(.members, gap: areAllNewMembers ? batchGap : .zero)
   }
 
   private func livePeersChanged(keepingNeighbours: Bool = false) {
@@ -257,18 +259,22 @@ final class ClusterCore {
     reportSoon()
   }
 
+  /// Returns the workload of a signed registry entry that `node` presents, or nil if the entry is invalid or outdated.
   func verifiedWorkload(_ entry: [UInt8], of node: NodeName) -> WorkloadRegistryEntry? {
+    // The message must hold exactly one entry, for a workload of that node.
     guard case .entries(let entries, _)? = try? RegistryMessage(decoding: entry), entries.count == 1,
       let signed = entries.first,
       let claimed = try? RegistryEntry(payload: signed.payload), claimed.key.owner == node,
-      case .workload(let workload) = claimed.content,
-      membership.member(node)?.state.isLive == true,
+      case .workload(let workload) = claimed.content
+    else { return nil }
+    // The node must be alive, must not have invalidated entries of this age, and must have signed the entry.
+    guard membership.member(node)?.state.isLive == true,
       case .node(let owner)? = registry.registry.entry(.node(node))?.content, claimed.version >= owner.floor,
       registry.verifier.verify(signed, node, owner.certificates)
     else { return nil }
     // Trust the presented entry, which may not have arrived by gossip yet, unless a newer version is known.
-    guard let known = registry.registry.entry(claimed.key), known.version > claimed.version else { return workload }
-    guard case .workload(let current) = known.content, current.serviceAccount == workload.serviceAccount else { return nil }
+    guard let newer = registry.registry.entry(claimed.key), newer.version > claimed.version else { return workload }
+    guard case .workload(let current) = newer.content, current.serviceAccount == workload.serviceAccount else { return nil }
     return current
   }
 
@@ -276,9 +282,10 @@ final class ClusterCore {
 
   func applied(_ entry: AppliedEntry) {
     let isJoin: Bool = linkLedger.hasGrown(raft.state.trust)
-    if !entry.touched.isDisjoint(with: [.nodes, .trust]) { nodesChanged() }
+    let touchesNodes: Bool = entry.touched.contains(.nodes) || entry.touched.contains(.trust)
+    if touchesNodes { nodesChanged() }
     if entry.touched.contains(.roles) { roles.rolesApplied(raft.state.roles) }
-    if !entry.touched.isDisjoint(with: [.trust, .nodes]) { candidatesChangedSoon() }
+    if touchesNodes { candidatesChangedSoon() }
     if raft.isLeader {
       // Batch joins and new services: they come in bursts, and each announcement makes every node pull, save and compile.
       let touchesOnlyAddresses: Bool = entry.outcome != nil && entry.touched.isSubset(of: .addresses)
@@ -301,9 +308,9 @@ final class ClusterCore {
     if raft.status.leader != nil { observer.forgetLeader() }
     let term = raft.isLeader ? raft.status.term : nil
     if term != leaderDuties.term {
-      let led = leaderDuties.change(to: term)
+      let formerTerm = leaderDuties.change(to: term)
       // Another node may have led between this node's two terms, so discard the lease state.
-      if led != nil { roles.feed(RoleAssignmentInput.steppedDown) }
+      if formerTerm != nil { roles.feed(RoleAssignmentInput.steppedDown) }
       candidatesChanged()
       if term != nil { roles.feed(RoleAssignmentInput.becameLeader) }
     }
@@ -320,6 +327,8 @@ final class ClusterCore {
   /// The current leader, as known from Raft or from following the log as an observer.
   var leader: NodeName? { raftStatus.leader }
 
+  /// Raft's status, with the leader and the voters corrected on a node that follows the log as an observer. Such a node's own
+  /// Raft log is empty or outdated, so the applied state knows better.
   var raftStatus: RaftStatus {
     let status = raft.status
     // The former leader's last announcement may arrive after this node has won the election.

@@ -302,11 +302,11 @@ final class ClusterPublication: Sendable {
   /// Call from one thread at a time. Subscribers are notified outside the lock to avoid a deadlock: notifying takes a task's
   /// lock, and a cancelled task holds that while its stream's termination takes ours.
   func publish(_ view: ClusterView, _ change: ClusterChange) {
-    let told = state.withLock { state in
+    let interested = state.withLock { state in
       state.view = view
       return state.watchers.values.filter { !change.isDisjoint(with: $0.wanted) }.map(\.continuation)
     }
-    for continuation in told {
+    for continuation in interested {
       // The stream buffers one element, so merge an unread change that was dropped into its replacement.
       if case .dropped(let unread) = continuation.yield(change) { continuation.yield(change.union(unread)) }
     }

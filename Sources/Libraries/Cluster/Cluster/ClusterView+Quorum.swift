@@ -16,7 +16,9 @@ extension ClusterView {
   /// Whether too few voters run.
   public var lacksVoters: Bool {
     let voters = raft.configuration.voters.count
-    return voters - missingVoters.count < (hasBegun ? raft.configuration.quorum : voters)
+    // The first election needs all voters, and later ones a majority.
+    let needed = hasBegun ? raft.configuration.quorum : voters
+    return voters - missingVoters.count < needed
   }
 
   /// Whether the cluster has bootstrapped. False on a voter with an empty log, before the first leader is elected.
@@ -26,19 +28,23 @@ extension ClusterView {
     raft.configuration.voters.filter { member($0)?.state.isLive != true || refusal(of: $0) != nil }
   }
 
-  /// The diagnosis when this node reaches no peer and no voter left gracefully, so the fault may well be local.
+  /// The diagnosis when this node reaches no peer and some voter is missing without a known reason, so the fault may well be
+  /// local.
   public var isolation: (cause: String, remedy: String)? {
-    guard hasBegun, exclusion == nil, !members.contains(where: { $0.state.isLive && $0.name != raft.local }),
-      missingVoters.contains(where: { member($0)?.state != .left && refusal(of: $0) == nil })
-    else { return nil }
-    guard let own = member(raft.local)?.hosts, let former = control.nodes[raft.local]?.address, !own.all.contains(former) else {
+    guard hasBegun, exclusion == nil else { return nil }
+    let reachesPeer: Bool = members.contains { $0.state.isLive && $0.name != raft.local }
+    guard !reachesPeer, missingVoters.contains(where: isMissingWithoutReason) else { return nil }
+    guard let hosts = member(raft.local)?.hosts, let former = control.nodes[raft.local]?.address, !hosts.all.contains(former)
+    else {
       return ("This node reaches no other node", "look from another host, since this one may be cut off")
     }
     return (
-      "This node's address has changed from \(former) to \(own.first), and it reaches no other node",
+      "This node's address has changed from \(former) to \(hosts.first), and it reaches no other node",
       "if the others have new addresses too, write those into cluster.json and restart this node"
     )
   }
+
+  private func isMissingWithoutReason(_ voter: NodeName) -> Bool { member(voter)?.state != .left && refusal(of: voter) == nil }
 
   /// The error to report when there is no quorum, and the change has not reached the log.
   public var noQuorum: MeshError { noQuorum(adding: "Nothing was changed. ") }

@@ -33,10 +33,10 @@ public struct ClusterView: Sendable {
   /// The diagnosis when this node is alone because the cluster refuses it, or because it founded its own cluster.
   public var apart: String? {
     if let exclusion { return "this node is no member of the cluster: \(exclusion)" }
-    // A known member that bootstrapped another cluster has lost its data, so this node may hold the only copy.
-    guard !foreignNodes.allSatisfy(isTrusted), !members.contains(where: { $0.state.isLive && $0.name != raft.local }) else {
-      return nil
-    }
+    // A known member that bootstrapped another cluster has lost its data, so this node may hold the only copy. Advise giving up
+    // this node's data only if a stranger has the other cluster, and this node is alone in its own.
+    let hasForeignStranger: Bool = foreignNodes.contains { !isTrusted($0) }
+    guard hasForeignStranger, !members.contains(where: { $0.state.isLive && $0.name != raft.local }) else { return nil }
     return """
       \(foreignNodes.map(\.string).joined(separator: ", ")) and this node have each begun a cluster of their own; \
       to bring this node into the other one, end it, move its data directory away and start it again
@@ -51,6 +51,7 @@ public struct ClusterView: Sendable {
   public func memberChanges(since old: ClusterView) -> [(member: Member, before: MemberState?)] {
     guard members != old.members else { return [] }
     var changes: [(member: Member, before: MemberState?)] = []
+    // Both lists are sorted by name, so one pass through the old list suffices.
     var index: Int = 0
     for member in members {
       while index < old.members.count, old.members[index].name < member.name { index += 1 }

@@ -13,10 +13,10 @@ public struct FileError: Error, CustomStringConvertible {
 
 /// Reads a whole file of at most `bytesMax` bytes.
 public func readFile(_ path: String, bytesMax: Int) throws(FileError) -> [UInt8] {
-  let own = ownDescriptor(path)
-  let descriptor = own ?? open(path, O_RDONLY | O_CLOEXEC)
+  let alreadyOpen = ownDescriptor(path)
+  let descriptor = alreadyOpen ?? open(path, O_RDONLY | O_CLOEXEC)
   guard descriptor >= 0 else { throw .last() }
-  defer { if own == nil { close(descriptor) } }
+  defer { if alreadyOpen == nil { close(descriptor) } }
   return try readAll(descriptor, bytesMax: bytesMax)
 }
 

@@ -17,6 +17,7 @@ import Primitives
 package final class GossipSeal {
   static let format: UInt8 = 2
   static let pairFormat: UInt8 = 3
+  /// The bytes of `life` and `number` at the start of the plaintext.
   static let markBytes = 16
   static let overheadBytes = 2 + AEAD.nonceBytes + AEAD.tagBytes + markBytes
   /// The key derived from the join secret.
@@ -26,6 +27,7 @@ package final class GossipSeal {
     let id: UInt8
     let bytes: [UInt8]
     let cipher: AEAD
+    /// When this node learnt the key, or `.zero` if the key needs no time to spread.
     let since: Instant
   }
 
@@ -33,6 +35,7 @@ package final class GossipSeal {
   /// This process's epoch for replay protection. It rises with the incarnation, past any predecessor whose clock was ahead.
   var life: UInt64
   private let secretKey: Key?
+  /// The keys from the Raft log, oldest first.
   private var ring: [Key] = []
   var pairCipher: (NodeName) -> AEAD? = { _ in nil }
   /// This node's name if every datagram must authenticate its individual sender, and otherwise nil.
@@ -76,6 +79,7 @@ package final class GossipSeal {
 
   private func authenticated(_ head: some Sequence<UInt8>) -> [UInt8] { Array(head) + cluster.string.utf8 }
 
+  /// Returns a datagram's header and cipher: the key shared with `peer` if senders must be proven, and else the cluster's key.
   private func sealing(for peer: NodeName?, at now: Instant) -> (head: [UInt8], cipher: AEAD)? {
     guard let provenSender else { return sealing(at: now).map { ([Self.format, $0.id], $0.cipher) } }
     guard let peer, let cipher = pairCipher(peer) else { return nil }

@@ -42,6 +42,7 @@ package final class MembershipDriver: EventHandler, TimerHandler {
   private let seal: GossipSeal
   private let outputs: Outputs
   private var swim: SWIM
+  /// The cached `members` and `livePeers`, or nil after a change.
   private var listed: [Member]?
   private var listedPeers: [NodeName]?
   private var registrations: [Registration] = []
@@ -72,6 +73,7 @@ package final class MembershipDriver: EventHandler, TimerHandler {
   /// Joins the cluster through these seeds, which list each node's most likely address first.
   package func join(_ seeds: [Seed]) {
     self.seeds = seeds
+    // Go backwards, so that a node's first entry is applied last and wins.
     for seed in seeds.reversed() where swim.member(seed.name) == nil { peers.update(seed.name, to: seed.hosts) }
     feed(.join(seeds))
   }
@@ -149,6 +151,7 @@ package final class MembershipDriver: EventHandler, TimerHandler {
     members.filter { $0.state == .alive && pings.isSilent($0.name, at: loop.now) }.map(\.name)
   }
 
+  /// Passes an input to SWIM. Updates this driver's tables for the changed members and reports them, before any other effect.
   package func feed(_ input: SWIM.Input) {
     guard !isStopped else { return }
     var effects: [SWIM.Effect] = []
@@ -170,6 +173,7 @@ package final class MembershipDriver: EventHandler, TimerHandler {
       pings.forget(name)
       if change.new?.state.isLive != true { digests.forget(name) }
       if let old = change.old, nodeAt[old.address] == name { nodeAt[old.address] = nil }
+      // A live member takes over its address. A dead one gets it only if no other member has it.
       if let new = change.new, new.state.isLive || nodeAt[new.address] == nil { nodeAt[new.address] = name }
     }
     // Report the changes in one batch: a full sync brings hundreds, and each notification scans all members.
@@ -218,6 +222,7 @@ package final class MembershipDriver: EventHandler, TimerHandler {
       let port = ports.first(where: { $0.socket.address.ip?.isV6 == target.ip?.isV6 })
     else { return }
     pings.sent(message, at: loop.now)
+    // A reply is sealed for the node that has just written from this address, which may not be a known member yet.
     let peer = answering?.source == address ? answering?.node : nodeAt[address]
     seal.seal(message.encoded(), for: peer, at: EventLoop.monotonicNow())?.withUnsafeBytes {
       _ = port.socket.send($0, to: target)

@@ -36,6 +36,7 @@ final class HealthPollDriver: TimerHandler {
   /// The extra time that Raft's timeouts allow for slow disks. On a leader this includes the followers' disks.
   var diskGracePeriod: Duration { DiskWatch.gracePeriod(forSyncOf: max(raft.disk.watch.lastSync, slowestFollower)) }
 
+  /// Brings the next tick forward to now, unless the driver is stopped.
   func lookNow() {
     guard timer != nil else { return }
     stop()
@@ -45,6 +46,7 @@ final class HealthPollDriver: TimerHandler {
   func timerFired(_ token: TimerToken) {
     feed(.tick)
     raft.probeDisk()
+    // The tick may have armed a timer through `lookNow`, so cancel that one first.
     stop()
     timer = loop.schedule(at: core.nextDeadline, self)
   }

@@ -13,6 +13,7 @@ final class ObserverDriver: TimerHandler, TurnHandler {
     var install: (ControlState) -> Void
     /// Called with the voters' state when its history has diverged from this node's.
     var diverged: (ControlState) -> Void
+    /// Called when a new leader announces itself, and when the known one has fallen silent.
     var leaderHeard: () -> Void
     var gracePeriod: () -> Duration = { .zero }
   }
@@ -115,11 +116,13 @@ final class ObserverDriver: TimerHandler, TurnHandler {
       if !isPaced || pacer.admits(message, from: peer, at: now) {
         respond(to: message, of: peer, isPaced: isPaced)
       } else {
+        // The pacer keeps the pull, and the timer answers it when it is due.
         arm()
       }
     case .askHead: respond(to: message, of: peer, isPaced: false)
     case _ where generation < raft.state.generation: break
     case .head:
+      // An unknown sender is believed if it leads a recovered cluster, or if all voters that this node knows are down.
       let isSuccessor = generation > raft.state.generation || (!raft.isLeader && observer.believesUnknownLeader(voters: voters))
       if isSuccessor || believesAnyone || voters.contains(peer) {
         let isNew = heard?.leader != peer

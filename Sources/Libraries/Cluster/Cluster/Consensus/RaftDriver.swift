@@ -51,9 +51,11 @@ final class RaftDriver: TimerHandler, TurnHandler {
 
   private var nextToken: UInt64 = 0
   private var proposals: [RequestToken: ProposalCompletion] = [:]
+  /// The proposals that are in the leader's log and not yet applied, by their index.
   private var accepted: [LogIndex: (term: Term, token: RequestToken)] = [:]
   /// Proposals from this loop iteration or from during a disk write, batched into one write and one message per follower.
   private var gathered: [Gathered] = []
+  /// The results that wait for `tellProposers`.
   private var settled: [(completion: ProposalCompletion, result: Result<AppliedEntry, MeshError>)] = []
   private var reads: [RequestToken: ReadCompletion] = [:]
   private var snapshotIndex: LogIndex
@@ -80,7 +82,7 @@ final class RaftDriver: TimerHandler, TurnHandler {
       try storage.recovered.snapshot.map { (snapshot) throws(ControlStateError) in try ControlState(restoring: snapshot.state) }
       ?? ControlState()
     // Prefer a saved state that is newer than the Raft snapshot. It holds only committed entries, and may be the only copy.
-    if let known = try? storage.controlState(), known.applied.index > state.applied.index { state = known }
+    if let saved = try? storage.controlState(), saved.applied.index > state.applied.index { state = saved }
     recent = RecentEntries(after: state.head)
     snapshotIndex = storage.recovered.snapshot?.position.index ?? .zero
     var seeds = SeededGenerator(seed: seed)
@@ -138,6 +140,8 @@ final class RaftDriver: TimerHandler, TurnHandler {
     if !isPersisting { proposeGathered() }
   }
 
+  /// Hands the gathered proposals to Raft. Once one misses the index that it expects, it fails, and so do all later ones that
+  /// expect an index, since they may depend on it. Proposals without an expected index always go ahead.
   private func proposeGathered() {
     guard !gathered.isEmpty else { return }
     let list = exchange(&gathered, with: [])
@@ -145,7 +149,7 @@ final class RaftDriver: TimerHandler, TurnHandler {
     var taken: [Proposal] = []
     var isDisplaced = false
     for item in list {
-      isDisplaced = isDisplaced || (item.place.map { $0 != next } ?? false)
+      if let place = item.place, place != next { isDisplaced = true }
       if isDisplaced, item.place != nil {
         proposals.removeValue(forKey: item.proposal.token)?(.failure(Self.displaced))
       } else {
@@ -196,11 +200,12 @@ final class RaftDriver: TimerHandler, TurnHandler {
       return
     }
     guard bytes.count >= ClusterLimits.catchUpMessageBytes else { return feed(.received(message, from: peer)) }
-    let before = (raft.status.last, raft.arrivedSnapshotBytes)
+    // A large message shows that this node is catching up. If it adds to neither the log nor a snapshot, it was a repeat.
+    let progressBefore = (raft.status.last, raft.arrivedSnapshotBytes)
     let now = EventLoop.monotonicNow()
     catchUp.noteLargeMessage(in: message.term, at: now)
     feed(.received(message, from: peer))
-    if (raft.status.last, raft.arrivedSnapshotBytes) == before { catchUp.noteRepeat() }
+    if (raft.status.last, raft.arrivedSnapshotBytes) == progressBefore { catchUp.noteRepeat() }
   }
 
   /// Whether the leader is bringing this node up to date through Raft, and the disk keeps up with it.
@@ -307,6 +312,7 @@ final class RaftDriver: TimerHandler, TurnHandler {
     fail(everyoneWith: MeshError(.unavailable, "\(reason); the change may come into force all the same"))
   }
 
+  /// Leaves Raft: for good if the disk has failed, and until there is room again if it is only full.
   private func diskFailed(_ error: any Error) {
     guard case .full(_, let detail)? = error as? StorageError else {
       withdraw(because: "the disk of this node has failed")
@@ -372,6 +378,7 @@ final class RaftDriver: TimerHandler, TurnHandler {
   private static let lost = MeshError(
     .conflict, "another leader's entry took this one's place; nothing was changed", retryable: true)
 
+  /// Decides the proposal that was accepted at this entry's index. It has succeeded only if the entry is of the same term.
   private func settle(_ result: AppliedEntry) {
     guard let waiting = accepted.removeValue(forKey: result.position.index),
       let completion = proposals.removeValue(forKey: waiting.token)

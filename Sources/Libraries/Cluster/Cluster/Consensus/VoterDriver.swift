@@ -38,9 +38,9 @@ final class VoterDriver {
     guard raft.holdsLease(at: now) else { return }
     let status = raft.status
     let candidates = candidates(status, at: now)
-    if candidates.contains(where: { $0.name == local.name && $0.isGoing }),
-      status.followers.contains(where: { $0.isActive && status.configuration.isVoter($0.name) })
-    {
+    let isLeaderGoing: Bool = candidates.contains { $0.name == local.name && $0.isGoing }
+    let hasSuccessor: Bool = status.followers.contains { $0.isActive && status.configuration.isVoter($0.name) }
+    if isLeaderGoing, hasSuccessor {
       // Transfer leadership, so that the next leader removes this node from the voters.
       return raft.transferLeadership()
     }

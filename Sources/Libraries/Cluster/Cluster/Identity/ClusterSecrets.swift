@@ -79,7 +79,8 @@ public final class ClusterSecrets: Sendable {
     if let mark = state.mark {
       let candidates = (state.joinSecret?.readings ?? []) + state.prepared
       if let secret = candidates.first(where: { SecretSeal(joinSecret: $0.bytes, cluster: cluster).check == mark.check }) {
-        if state.joinSecret?.isSame(as: secret) != true { state.prepared = [] }
+        let hasRotated: Bool = state.joinSecret?.isSame(as: secret) != true
+        if hasRotated { state.prepared = [] }
         state.joinSecret = secret
       }
     }

@@ -27,19 +27,26 @@ public enum IssuerRule {
   /// Old CA certificates whose renewal every live node trusts. Removing them makes room for the next renewal.
   static func replaced(anchors: [TrustAnchor], bundleVersions: [UInt64]) -> [TrustAnchor] {
     guard let oldest = bundleVersions.min() else { return [] }
-    return Dictionary(grouping: anchors, by: \.node).values.filter { $0.count > 1 }.flatMap { own -> [TrustAnchor] in
-      let trustedByAll: [TrustAnchor] = own.filter { $0.added.number <= oldest }
-      let known: [(anchor: TrustAnchor, certificate: Certificate)] = trustedByAll.compactMap { anchor in
-        anchor.parsed.map { (anchor: anchor, certificate: $0) }
-      }
-      // After a clock jump a node may renew its CA twice in a second. If it uses the earlier certificate, it announces it again.
-      return known.filter { old in
-        known.contains { new in
-          let isNewer: Bool = (new.certificate.notAfter, new.anchor.added) > (old.certificate.notAfter, old.anchor.added)
-          return isNewer && new.certificate.isRenewal(of: old.certificate)
-        }
-      }.map(\.anchor)
+    let anchorsOfRenewedNodes: [[TrustAnchor]] = Dictionary(grouping: anchors, by: \.node).values.filter { $0.count > 1 }
+    return anchorsOfRenewedNodes.flatMap { anchorsOfNode -> [TrustAnchor] in
+      let trustedByAll: [TrustAnchor] = anchorsOfNode.filter { $0.added.number <= oldest }
+      return superseded(among: trustedByAll)
     }.sorted { $0.added < $1.added }
+  }
+
+  /// Returns those of one node's anchors for which the list also has a newer renewal.
+  private static func superseded(among anchors: [TrustAnchor]) -> [TrustAnchor] {
+    let parsed: [(anchor: TrustAnchor, certificate: Certificate)] = anchors.compactMap { anchor in
+      anchor.parsed.map { (anchor: anchor, certificate: $0) }
+    }
+    // After a clock jump a node may renew its CA twice in a second, so that both certificates expire together. Then the one
+    // added later counts as newer. If the node uses the earlier certificate, it announces that one again.
+    return parsed.filter { old in
+      parsed.contains { new in
+        let isNewer: Bool = (new.certificate.notAfter, new.anchor.added) > (old.certificate.notAfter, old.anchor.added)
+        return isNewer && new.certificate.isRenewal(of: old.certificate)
+      }
+    }.map(\.anchor)
   }
 
   /// Returns the ids of these certificates' issuers, for `AuthorityUse.issuers`.

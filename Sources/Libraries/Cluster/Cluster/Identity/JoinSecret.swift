@@ -63,7 +63,7 @@ public struct JoinSecret: Sendable, Hashable {
     Array(text.trimming { $0 == ASCII.space || (ASCII.tab...ASCII.carriageReturn).contains($0) })
   }
 
-  /// All interpretations of the secret file, the most likely first.
+  /// All interpretations of the secret file, the most likely first. Each keeps the others as its `otherReadings`.
   var readings: [JoinSecret] {
     let all = [bytes] + otherReadings
     return all.indices.map { index in JoinSecret([all[index]] + all[..<index] + all[(index + 1)...]) }
@@ -93,7 +93,9 @@ public struct JoinSecret: Sendable, Hashable {
 /// cluster's secret is rotated, the node updates both files.
 public struct JoinSecretFiles: Sendable {
   public let shared: String
+  /// The path of this node's copy.
   private let kept: String
+  /// The path of the secret that a rotation has prepared.
   private let next: String
   private let keptByNeighbours: [String]
 
@@ -131,14 +133,15 @@ public struct JoinSecretFiles: Sendable {
       let isOld = remembered != nil && remembered?.identity == nil
       return (isOld ? file.readings.last ?? file : file, nil)
     }
-    let known = try JoinSecret(path: kept)
-    if let same = file.readings.first(where: { $0.isSame(as: known) }) { return (same, nil) }
-    let seal = SecretSeal(joinSecret: known.bytes, cluster: cluster, mark: remembered?.identity?.secret)
+    let confirmed = try JoinSecret(path: kept)
+    if let same = file.readings.first(where: { $0.isSame(as: confirmed) }) { return (same, nil) }
+    // The shared file differs from this node's copy. That is acceptable only if it holds a former secret or the next one.
+    let seal = SecretSeal(joinSecret: confirmed.bytes, cluster: cluster, mark: remembered?.identity?.secret)
     guard seal.isFormer(SecretSeal(joinSecret: file.bytes, cluster: cluster).check) else {
       // Nodes on one host share the file, and the next secret may have been written while this node was down or crashed
       // mid-rotation. Peers deliver the new secret to any node that knows the previous one.
       if ([next] + keptByNeighbours).contains(where: { (try? JoinSecret(path: $0))?.isSame(as: file) == true }) {
-        return (known, nil)
+        return (confirmed, nil)
       }
       throw FileError(
         """
@@ -148,9 +151,10 @@ public struct JoinSecretFiles: Sendable {
         to change the join secret of the whole cluster: mesh-node cluster rotate-join-secret
         """)
     }
+    // The shared file holds a former secret, so write the present one back to it.
+    let writeFailure: String? = keep(confirmed, isNew: true)
     return (
-      known,
-      keep(known, isNew: true) ?? "\(shared) held the join secret from before its last change; it has the present one again"
+      confirmed, writeFailure ?? "\(shared) held the join secret from before its last change; it has the present one again"
     )
   }
 
@@ -163,9 +167,10 @@ public struct JoinSecretFiles: Sendable {
     } catch {
       return "the join secret of the cluster cannot be kept in \(kept): \(error)"
     }
-    // Nodes of one host share the file.
+    // Nodes of one host share the file, so another may have written it already.
     let file = try? JoinSecret(path: shared)
-    guard isNew, file?.readings.contains(where: { $0.isSame(as: secret) }) != true else { return nil }
+    let isInSharedFile: Bool = file?.readings.contains { $0.isSame(as: secret) } ?? false
+    guard isNew, !isInSharedFile else { return nil }
     do {
       // Create the directory, because a node that joined with a token has never had a join secret file.
       try JoinSecret.createDirectory(of: shared)

@@ -84,6 +84,7 @@ public struct JoinTokenText: Hashable, Sendable {
   /// The contacts, formatted for messages.
   public var contactList: String { contacts.map { "\($0.name) at \($0.address)" }.joined(separator: ", ") }
 
+  /// `mesh1-` and then, in hexadecimal, the fields and the first four bytes of their SHA-256.
   public var text: String {
     var writer = ByteWriter(reserving: 256)
     writer.uint64(id.number)
@@ -99,14 +100,17 @@ public struct JoinTokenText: Hashable, Sendable {
       writer.uint16(contact.address.port)
     }
     let isDualStack = contacts.contains { $0.hosts.second != nil }
-    // Default values are omitted, so that older versions can read the token.
-    let hasLifetimes = !common.lifetimes.isEmpty || clusterKey != nil
-    if common != Common() || isDualStack || hasLifetimes {
+    // Four optional sections follow: the common settings, the contacts' second hosts, the lifetimes and the cluster's key. The
+    // token ends after the last section that is needed, so that older versions can read it.
+    let writesLifetimes = !common.lifetimes.isEmpty || clusterKey != nil
+    let writesSecondHosts = isDualStack || writesLifetimes
+    let writesCommon = common != Common() || writesSecondHosts
+    if writesCommon {
       writer.string(common.domain)
       writer.bool(common.isolatesTenants)
     }
-    for contact in contacts where isDualStack || hasLifetimes { writer.string(contact.hosts.second ?? "") }
-    if hasLifetimes { common.lifetimes.encode(to: &writer) }
+    for contact in contacts where writesSecondHosts { writer.string(contact.hosts.second ?? "") }
+    if writesLifetimes { common.lifetimes.encode(to: &writer) }
     if let clusterKey { writer.lengthPrefixed(clusterKey.der) }
     let check = SHA256.hash(writer.bytes).prefix(4)
     return Self.prefix + hexString(writer.bytes + check)
@@ -155,14 +159,14 @@ public struct JoinTokenText: Hashable, Sendable {
       for label in common.domain.split(separator: ".", omittingEmptySubsequences: false) { _ = try DNSLabel(String(label)) }
       common.isolatesTenants = try reader.bool()
     }
-    self.contacts =
-      try reader.isAtEnd
-      ? contacts
-      : contacts.map { contact in
+    if !reader.isAtEnd {
+      contacts = try contacts.map { contact -> Seed in
         let host = try reader.string(max: 64)
         guard host.isEmpty || IPAddress(host) != nil else { throw ByteError.malformed }
         return Seed(name: contact.name, address: contact.address, secondHost: host.isEmpty ? nil : host)
       }
+    }
+    self.contacts = contacts
     if !reader.isAtEnd { common.lifetimes = try ClusterSettings(from: &reader) }
     self.common = common
     if !reader.isAtEnd { clusterKey = try PublicKey(der: Array(reader.lengthPrefixed(max: TokenTerms.keyBytesMax))) }

@@ -47,23 +47,26 @@ final class MembershipKeys {
     let seal = secrets.seal
     let key = rights.admissions.controlKey
     controlKey = key
-    let usesStored = key.isEmpty && !storedControlKey.isEmpty
-    guard !rights.isWorker(local.name), !usesStored else {
-      let known = try? PublicKey(der: usesStored ? storedControlKey : key)
-      return links.prove(MemberKeys(authority: authorityKey, shared: [], controlKey: known))
+    // Only a worker node stores the control key, so a stored key identifies one that does not have the log yet.
+    let isWorkerWithoutLog = key.isEmpty && !storedControlKey.isEmpty
+    if rights.isWorker(local.name) || isWorkerWithoutLog {
+      // A worker node has none of the cluster's secrets. It only verifies control nodes, with their public key.
+      let publicKey = try? PublicKey(der: isWorkerWithoutLog ? storedControlKey : key)
+      return links.prove(MemberKeys(authority: authorityKey, shared: [], controlKey: publicKey))
     }
     links.prove(MemberKeys(authority: authorityKey, shared: seal.memberKeys, control: key.isEmpty ? [] : seal.controlKeys))
   }
 
   /// The control key of the current join secret, if the log has another one.
   func controlKeyToAnnounce(in state: ControlState) -> [UInt8]? {
-    let known = state.rights.admissions.controlKey
+    let loggedKey = state.rights.admissions.controlKey
     let seal = secrets.seal
+    // The log has no control key before the first worker token.
+    guard !loggedKey.isEmpty, announcedSecret != seal.check else { return nil }
     // A leader may not have received the current join secret yet.
-    guard !known.isEmpty, announcedSecret != seal.check, seal.check == state.identity?.secret.check,
-      let key = seal.controlKeys.first?.publicKey.der
-    else { return nil }
-    guard key == known else { return key }
+    guard seal.check == state.identity?.secret.check, let key = seal.controlKeys.first?.publicKey.der else { return nil }
+    if key != loggedKey { return key }
+    // Remember that the log is up to date, so that the key is not derived again at each call.
     announcedSecret = seal.check
     return nil
   }

@@ -35,13 +35,13 @@ public final class NodeCA: Sendable {
     let chain = try Self.load(path)
     let loggedCopy = logged.filter { (try? $0.publicKey) == key.publicKey }.max { $0.notAfter < $1.notAfter }
     let signer: CertificateSigner
-    if let first = chain.first, first.isSelfSigned || chain.count > 1 || first == loggedCopy || loggedCopy == nil,
-      (try? first.publicKey) == key.publicKey
-    {
+    if let first = chain.first, Self.prefersFile(chain, to: loggedCopy), (try? first.publicKey) == key.publicKey {
       // A CA signed by an operator's root is sent as an intermediate with the certificates that it issues.
       signer = try CertificateSigner(certificate: first, key: key, intermediates: chain.count > 1 ? chain : [])
       repair = nil
     } else {
+      // The file is missing, damaged or for another key. Restore it from the log, or make a new certificate. If only another
+      // key's certificate exists, it is the key that is wrong.
       guard loggedCopy != nil || chain.isEmpty else { throw lost }
       signer =
         try loggedCopy.map { try CertificateSigner(certificate: $0, key: key) }
@@ -52,6 +52,13 @@ public final class NodeCA: Sendable {
     }
     self.signer = Mutex(signer)
     _ = try renewIfInvalid(at: now)
+  }
+
+  /// Whether to use the chain from the disk instead of the log's copy. A lone certificate whose own signature fails is damaged,
+  /// and gives way if the log has a different one.
+  private static func prefersFile(_ chain: [Certificate], to loggedCopy: Certificate?) -> Bool {
+    guard let first = chain.first else { return false }
+    return first.isSelfSigned || chain.count > 1 || first == loggedCopy || loggedCopy == nil
   }
 
   private static func certificatePath(_ directory: String) -> String { "\(directory)/ca-cert.pem" }
@@ -100,9 +107,8 @@ public final class NodeCA: Sendable {
   public func renewIfInvalid(at now: Int64) throws(CertificateError) -> Bool {
     let present = signer.withLock { $0 }
     let margin = min(Self.marginSecondsMax, lifetime / 4)
-    guard !present.certificate.isValid(at: now) || present.certificate.notAfter - now <= margin,
-      let renewed = try present.renewed(now: now, lifetime: lifetime)
-    else { return false }
+    let needsRenewal: Bool = !present.certificate.isValid(at: now) || present.certificate.notAfter - now <= margin
+    guard needsRenewal, let renewed = try present.renewed(now: now, lifetime: lifetime) else { return false }
     replaceSigner(by: renewed)
     return true
   }
@@ -119,8 +125,8 @@ public final class NodeCA: Sendable {
   /// Switches to this CA's latest certificate that the cluster trusts. Returns false if it is already in use.
   public func use(trusted: [Certificate]) throws -> Bool {
     let present = signer.withLock { $0 }
-    let own = trusted.filter { $0.notAfter > present.certificate.notAfter && $0.isRenewal(of: present.certificate) }
-    guard let latest = own.max(by: { $0.notAfter < $1.notAfter }) else { return false }
+    let renewals = trusted.filter { $0.notAfter > present.certificate.notAfter && $0.isRenewal(of: present.certificate) }
+    guard let latest = renewals.max(by: { $0.notAfter < $1.notAfter }) else { return false }
     replaceSigner(by: try present.replacing(latest))
     return true
   }

@@ -32,7 +32,8 @@ public struct NodeIdentity: Sendable {
     self.lifetime = lifetime
     chain = try StoredChain.load(chainPath, key: key, id: id, validAt: .min) ?? []
     if let trust, trust.identityIgnoringTime(of: chain, as: .server) == nil { chain = [] }
-    if try certify(by: authority, at: now) { CertificateWriter.write(chain, to: chainPath) }
+    let isSelfIssued: Bool = try certify(by: authority, at: now)
+    if isSelfIssued { CertificateWriter.write(chain, to: chainPath) }
   }
 
   public var leaf: Certificate? { chain.first }
@@ -51,6 +52,7 @@ public struct NodeIdentity: Sendable {
     return true
   }
 
+  /// Issues a certificate from this node's own CA, unless the present one stays valid for a while. Returns whether it did.
   private mutating func certify(by authority: NodeCA, at now: Int64) throws -> Bool {
     if let leaf {
       let life = leaf.notAfter - leaf.notBefore - TLSLimits.certificateBackdateSeconds

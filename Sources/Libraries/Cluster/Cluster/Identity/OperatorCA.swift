@@ -47,11 +47,12 @@ public struct OperatorCA: Sendable {
       throw FileError("\(File.certificate.rawValue) is empty")
     }
     let roots = try certificates(.root)
-    let others = try files[File.chain.rawValue]?.isEmpty ?? true ? [] : certificates(.chain)
+    let hasChainFile: Bool = files[File.chain.rawValue]?.isEmpty == false
+    let listedInChain: [Certificate] = hasChainFile ? try certificates(.chain) : []
     let key = hasKey ? try Self.key(content(.key)) : nil
     try Self.check(certificate, File.certificate.rawValue, now)
     for root in roots { try Self.check(root, File.root.rawValue, now) }
-    let chain = Self.chain(from: certificate, through: others, to: roots)
+    let chain = Self.chain(from: certificate, through: listedInChain, to: roots)
     do throws(CertificateError) {
       signer = if let key { try CertificateSigner(certificate: certificate, key: key, intermediates: chain) } else { nil }
     } catch {
@@ -113,6 +114,7 @@ public struct OperatorCA: Sendable {
   ) -> [Certificate] {
     guard !roots.contains(certificate) else { return [] }
     var chain = [certificate]
+    // Add the issuer of the last certificate, until a root has issued that one or its issuer is not among the others.
     while let last = chain.last, chain.count < TLSLimits.chainCertificatesMax - 1,
       !roots.contains(where: { last.isIssued(by: $0) }),
       let next = others.first(where: { last.isIssued(by: $0) && !chain.contains($0) && !roots.contains($0) })
@@ -153,7 +155,8 @@ public struct OperatorCA: Sendable {
     ] + signer.intermediates
   }
 
-  /// This CA's certificate and its intermediates, all of which must be valid for the certificates it issues to verify.
+  /// This CA's certificate, its intermediates and their root, all of which must be valid for the certificates it issues to
+  /// verify.
   public var above: [Certificate] {
     let chain = intermediates.isEmpty ? [certificate] : intermediates
     return chain + roots.filter { chain.last?.isIssued(by: $0) == true && !chain.contains($0) }

@@ -27,11 +27,12 @@ public struct SecretSeal: Sendable {
 
   /// - Parameter key: the cluster's encryption key as received from another member, or nil while it is not known.
   public init(key: [UInt8]?, cluster: DNSLabel, mark: SecretFingerprint? = nil) {
-    let known = key.flatMap { $0.count == Self.keyBytes ? $0 : nil }
-    self.key = known ?? secureRandom(count: Self.keyBytes)
+    let givenKey = key.flatMap { $0.count == Self.keyBytes ? $0 : nil }
+    // Without the cluster's key, a random one stands in, which decrypts none of the cluster's Secrets.
+    self.key = givenKey ?? secureRandom(count: Self.keyBytes)
     authenticated = [Self.format] + Array(cluster.string.utf8)
-    if let known {
-      isShared = mark.map { $0.check == Self.check(of: known) } ?? true
+    if let givenKey {
+      isShared = mark.map { $0.check == Self.check(of: givenKey) } ?? true
     } else {
       isShared = false
     }

@@ -28,7 +28,11 @@ public enum FencingReason: Sendable {
     let text =
       "it was a voter before the cluster was recovered without it; \(directory)/\(Self.formerVoterMark) says what to do"
     let marked: [FencingReason] = [.copy, .formerVoter(text)]
-    guard let found = marked.first(where: { $0.mark.map { fileExists("\(directory)/\($0)") } == true }) else { return nil }
+    func hasMarkerFile(_ reason: FencingReason) -> Bool {
+      guard let mark = reason.mark else { return false }
+      return fileExists("\(directory)/\(mark)")
+    }
+    guard let found = marked.first(where: hasMarkerFile) else { return nil }
     self = found
   }
 

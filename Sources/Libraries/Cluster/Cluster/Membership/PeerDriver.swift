@@ -27,6 +27,7 @@ final class PeerDriver {
   /// The address book as last written to disk, or nil after a failed write.
   private var stored: AddressBook?
   private var addresses: [NodeName: SocketAddress] = [:]
+  /// Whether `update` has changed the seeds since the last `keep`.
   private var isDiallingDue: Bool = false
 
   init(loop: EventLoop, local: ClusterLocal, links: LinkNetwork, membership: MembershipDriver, storage: NodeStorage) {
@@ -51,7 +52,8 @@ final class PeerDriver {
   /// Updates the address book, and returns whether the set of nodes to dial has changed. `keep` then dials them.
   @discardableResult
   func update(_ control: ControlState, hasLeader: Bool) -> Bool {
-    guard isStale || hasLeader != hadLeader || stored == nil else { return false }
+    let hasWriteFailed: Bool = stored == nil
+    guard isStale || hasLeader != hadLeader || hasWriteFailed else { return false }
     isStale = false
     hadLeader = hasLeader
     let known = knowledge(control, hasLeader: hasLeader)
@@ -61,10 +63,11 @@ final class PeerDriver {
     guard next != seeds else { return false }
     seeds = next
     membership.join(next)
-    let reached = next.compactMap { seed in
-      seed.hosts.reached(from: local.hosts).flatMap { SocketAddress(endpoint: $0, port: seed.address.port) }.map {
-        (seed.name, $0)
-      }
+    let reached = next.compactMap { seed -> (NodeName, SocketAddress)? in
+      guard let host = seed.hosts.reached(from: local.hosts),
+        let address = SocketAddress(endpoint: host, port: seed.address.port)
+      else { return nil }
+      return (seed.name, address)
     }
     names = Set(next.map(\.name))
     addresses = Dictionary(reached) { first, _ in first }

@@ -49,6 +49,7 @@ final class ProgressDriver {
     if table.updateValue(progress, forKey: local) != progress { told = [] }
   }
 
+  /// Sends this node's progress to those of the voters that do not have it yet.
   func tell(_ voters: [NodeName]) {
     told.formIntersection(voters)
     guard let own = table[local] else { return }
@@ -73,17 +74,20 @@ final class ProgressDriver {
 
   func receive(_ message: ProgressMessage, from node: NodeName) {
     switch message {
-    case .report(let progress): if table[node] != nil || table.count < MembershipLimits.membersMax { table[node] = progress }
+    case .report(let progress): if hasRoom(for: node) { table[node] = progress }
     case .ask(let number): send(.table(table, number: number), node)
-    case .table(let theirs, let number):
+    case .table(let votersTable, let number):
       guard let question = questions[number], question.voter == node else { return }
       questions[number] = nil
-      for (name, progress) in theirs where name != local && (table[name] != nil || table.count < MembershipLimits.membersMax) {
-        if table[name].map({ Self.isEarlier(progress, than: $0) }) != true { table[name] = progress }
+      for (name, progress) in votersTable where name != local && hasRoom(for: name) {
+        if let present = table[name], Self.isEarlier(progress, than: present) { continue }
+        table[name] = progress
       }
       question.answered(true)
     }
   }
+
+  private func hasRoom(for node: NodeName) -> Bool { table[node] != nil || table.count < MembershipLimits.membersMax }
 
   private static func isEarlier(_ a: NodeProgress, than b: NodeProgress) -> Bool {
     (a.entryVersion, a.trustBundleVersion, a.revisionServed) < (b.entryVersion, b.trustBundleVersion, b.revisionServed)

@@ -6,6 +6,7 @@ import Primitives
 final class RegistryDriver: TimerHandler, TurnHandler {
   struct Outputs {
     var send: (_ message: [UInt8], _ node: NodeName) -> Void
+    /// Called with the changed entries. The list is empty if only the first sync has ended, or the nodes' classes have changed.
     var changed: ([RegistryChange]) -> Void
     /// Called with the new registry digest, which is gossiped so that peers can detect divergence.
     var digestChanged: (UInt64) -> Void
@@ -171,6 +172,7 @@ final class RegistryDriver: TimerHandler, TurnHandler {
 final class EntryVerifier {
   private var trust: TrustBundle
   private let wallSeconds: () -> Int64
+  /// The latest time as of which certificates are verified. It is `.max` except during `looking(backTo:)`.
   private var latestSeconds: Int64 = .max
   /// Public keys of chains that verified for an owner, by the DER bytes of the leaf.
   private var known: [[UInt8]: Verified] = [:]
@@ -205,12 +207,16 @@ final class EntryVerifier {
     return key.isValid(signed.signature, for: signed.payload)
   }
 
+  /// Whether the node of a cached chain is still in the cluster. A chain without a `NodeMark` has nothing to check.
+  private func isStillAdmitted(_ verified: Verified) -> Bool {
+    guard let mark = verified.mark, let nodes = trust.nodes else { return true }
+    return nodes.admit(mark, as: verified.identity)
+  }
+
   private func key(of owner: NodeName, _ certificates: [[UInt8]]) -> PublicKey? {
     guard let leaf = certificates.first else { return nil }
     let now = min(wallSeconds(), latestSeconds)
-    if let found = known[leaf], found.identity.node == owner, now < found.until,
-      found.mark.flatMap({ trust.nodes?.admit($0, as: found.identity) }) != false
-    {
+    if let found = known[leaf], found.identity.node == owner, now < found.until, isStillAdmitted(found) {
       return found.key
     }
     guard let chain = try? certificates.map({ try Certificate(der: $0) }),

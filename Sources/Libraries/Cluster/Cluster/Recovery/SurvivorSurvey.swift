@@ -17,6 +17,7 @@ public final class SurvivorSurvey: Sendable {
 
   private struct Progress {
     var result = Result()
+    /// The nodes whose state is still incomplete, each with the bytes that have arrived.
     var awaited: [NodeName: [UInt8]] = [:]
   }
 
@@ -54,6 +55,7 @@ public final class SurvivorSurvey: Sendable {
       links.send(.catchUp, .urgent, to: node, body: CatchUpMessage.pullState(at: nil, offset: 0).encoded())
     }
     let silence = (LinkLimits.connectTimeout + LinkLimits.handshakeTimeout).inSeconds
+    // Wait until no node is awaited, or until nothing has happened for as long as opening a link may take.
     while progress.withLock({ !$0.awaited.isEmpty }), progressChanged.wait(timeout: .now() + silence) == .success {}
     return progress.withLock { $0.result }
   }

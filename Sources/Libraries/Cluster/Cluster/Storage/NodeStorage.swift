@@ -80,6 +80,7 @@ public final class NodeStorage: Sendable {
     executor.run {
       completion(
         Result { () throws(StorageError) in
+          // The result is nil in two ways, which the caller treats alike: the store is closed, or the disk has no room.
           let state = try self.withRaftStore { (store) throws(StorageError) in try store.hasRoom() ? try store.load() : nil }
           return state.flatMap { $0 }
         })

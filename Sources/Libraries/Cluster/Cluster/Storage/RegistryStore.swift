@@ -37,8 +37,11 @@ struct RegistryStore {
   ///
   /// - Parameter wallSeconds: the current Unix time, which is saved with each written entry.
   mutating func keep(_ registry: Registry, wallSeconds: Int64) throws(StorageError) {
+    // Nil means that the changes are unknown, so that the whole table has to be compared with the registry.
     let changed: Set<RegistryKey>? = mark.flatMap(registry.keysChanged(since:))?.filter { $0.owner != registry.owner }
-    if changed?.isEmpty != true {
+    let isUpToDate: Bool = changed?.isEmpty ?? false
+    if !isUpToDate {
+      // If the transaction throws, the mark stays nil, and the next call compares everything.
       mark = nil
       let database: Database = database
       try database.transaction { () throws(StorageError) in

@@ -42,12 +42,13 @@ final class WatermarkFile {
     slot.lengthPrefixed(body.bytes)
     slot.uint32(CRC32C.checksum(of: body.bytes))
     // The first write allocates the whole file, so that later ones cannot hit a full disk.
+    let isFirstWrite: Bool = latest == nil
     let bytes =
-      latest == nil ? slot.bytes + [UInt8](repeating: 0, count: Self.slotBytes * Self.slots - slot.bytes.count) : slot.bytes
-    let offset = latest == nil ? 0 : Int(truncatingIfNeeded: sequence % UInt64(Self.slots)) * Self.slotBytes
+      isFirstWrite ? slot.bytes + [UInt8](repeating: 0, count: Self.slotBytes * Self.slots - slot.bytes.count) : slot.bytes
+    let offset = isFirstWrite ? 0 : Int(truncatingIfNeeded: sequence % UInt64(Self.slots)) * Self.slotBytes
     let count = bytes.withUnsafeBytes { pwrite(descriptor, $0.baseAddress, $0.count, off_t(offset)) }
     guard count == bytes.count else { throw .full(file: file, detail: String(cString: strerror(count < 0 ? errno : ENOSPC))) }
-    if isSynced || latest == nil { try sync() }
+    if isSynced || isFirstWrite { try sync() }
     sequence &+= 1
     latest = mark
   }
@@ -56,6 +57,7 @@ final class WatermarkFile {
     guard fdatasync(descriptor) == 0 else { throw .io(file: file, detail: String(cString: strerror(errno))) }
   }
 
+  /// Returns a slot's sequence number and watermark, or nil if the slot is empty or damaged.
   private func read(_ slot: Int) -> (UInt64, Watermark)? {
     var bytes = [UInt8](repeating: 0, count: Self.slotBytes)
     let count = pread(descriptor, &bytes, bytes.count, off_t(slot * Self.slotBytes))

@@ -10,7 +10,7 @@ public enum CatchUpMessage: Hashable, Sendable {
   case entries([LogEntry], after: LogIndex)
   /// The entries were compacted away, or the asker's history is not the sender's: ask a voter for the state.
   case unavailable(after: LogIndex)
-  /// Requests one chunk of the receiver's state snapshot.
+  /// Requests one chunk of the receiver's state snapshot. `at` is nil for the first chunk, and then the index that it named.
   case pullState(at: LogIndex?, offset: Int)
   case state(StatePiece)
   /// Requests the receiver's applied position. Any node responds with `reached`.

@@ -28,6 +28,7 @@ public struct Observer: Sendable, Equatable {
     case distrusted(NodeName)
   }
 
+  /// A fetch of entries that is under way.
   private struct Pull: Sendable, Equatable {
     let peer: NodeName
     /// The target fixed at the pull's start. Chasing a growing log would apply nothing until writes stop.
@@ -39,6 +40,7 @@ public struct Observer: Sendable, Equatable {
     var bytes = 0
   }
 
+  /// A fetch of a voter's whole state that is under way.
   private struct Transfer: Sendable, Equatable {
     let voter: NodeName
     var until: Instant
@@ -111,8 +113,8 @@ public struct Observer: Sendable, Equatable {
     case .tick:
       if now - heardAt > Self.silence + gracePeriod { ask(believesAnyone ? nearPeers : voters, at: now, into: &effects) }
     case .peers(let live):
-      let before: [NodeName] = exchange(&peers, with: live)
-      func isLost(_ peer: NodeName?) -> Bool { peer.map { before.contains($0) && !live.contains($0) } ?? false }
+      let formerPeers: [NodeName] = exchange(&peers, with: live)
+      func isLost(_ peer: NodeName?) -> Bool { peer.map { formerPeers.contains($0) && !live.contains($0) } ?? false }
       if isLost(pull?.peer) || isLost(transfer?.voter) { doublings = 0 }
       if isLost(pull?.peer) { pull = nil }
       if isLost(transfer?.voter) { transfer = nil }
@@ -128,6 +130,7 @@ public struct Observer: Sendable, Equatable {
         heardAt = now
         if head.index > (targetHead?.index ?? .zero) {
           target = (head, peer)
+          // Only a leader sends `head`, whereas any node answers with `reached`.
           isTargetOfLeader = input == .received(.head(head), from: peer)
           if mutated(.noHashForVoters), voters.contains(local) { isTargetOfLeader = false }
         }
@@ -144,6 +147,7 @@ public struct Observer: Sendable, Equatable {
     case .received(.pull, _), .received(.pullState, _), .received(.askHead, _): break
     }
     expire(at: now)
+    // A target that is reached is dropped. One with another history at the same index stays, and leads to a transfer.
     if let target, target.head.index <= state.applied.index, !isDiverged(state, target.head) { self.target = nil }
     advance(state, at: now, into: &effects)
   }
@@ -188,6 +192,7 @@ public struct Observer: Sendable, Equatable {
     distrusted = distrusted.filter { $0.value > now }
   }
 
+  /// Starts to fetch what is missing up to the target: entries if few enough are missing, and otherwise the whole state.
   private mutating func advance(_ state: ControlState, at now: Instant, into effects: inout [Effect]) {
     guard let target, pull == nil, transfer == nil, !isFedByRaft, !mutated(.neverPull) else { return }
     let gap = target.head.index.distance(from: state.applied.index)
@@ -238,9 +243,9 @@ public struct Observer: Sendable, Equatable {
     guard pull.trial.history == pull.goal.digest else { return distrust(peer, at: now, into: &effects) }
     doublings = 0
     // Skip entries that Raft has applied meanwhile, which happens if this node has just become a learner.
-    let news = pull.entries.filter { $0.index > state.applied.index }
-    guard news.first?.index == state.applied.index.next else { return }
-    effects.append(.apply(news))
+    let unapplied = pull.entries.filter { $0.index > state.applied.index }
+    guard unapplied.first?.index == state.applied.index.next else { return }
+    effects.append(.apply(unapplied))
     state = pull.trial
   }
 
@@ -259,12 +264,15 @@ public struct Observer: Sendable, Equatable {
     effects.append(.send(.pullState(at: nil, offset: 0), to: voter))
   }
 
+  /// Adds a chunk to the transfer and asks for the next. Once the state is complete, installs it if it is newer than this
+  /// node's. A state with another history is installed only if it comes from the leader and outranks this node's.
   private mutating func take(
     _ piece: CatchUpMessage.StatePiece, from peer: NodeName, _ state: ControlState, at now: Instant,
     into effects: inout [Effect]
   ) {
     guard var transfer, transfer.voter == peer else { return }
     if transfer.index != piece.index {
+      // This is the first chunk, or the voter has begun again with another snapshot.
       guard piece.offset == 0 else { return }
       transfer = Transfer(voter: peer, until: now, index: piece.index, total: piece.total, isForced: transfer.isForced)
     }
@@ -288,7 +296,8 @@ public struct Observer: Sendable, Equatable {
     }
     // Raft may have advanced the state during the transfer, and committed entries must never be rolled back.
     let isBehind = arrived.applied.index < state.applied.index
-    guard transfer.isForced || (!isBehind && arrived.head != state.head) else { return }
+    let bringsChange = !isBehind && arrived.head != state.head
+    guard transfer.isForced || bringsChange else { return }
     let hasDiverged = transfer.isForced || !arrived.continues(state)
     let mayInstall = !hasDiverged || (isOfLeader && arrived.outranks(state))
     effects.append(mayInstall ? .install(arrived, diverged: hasDiverged) : .distrusted(peer))
