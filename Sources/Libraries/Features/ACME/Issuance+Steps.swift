@@ -8,13 +8,20 @@ extension Issuance {
     /// Only the record needs updating; there is no external action.
     case note
     case cleanUp([Challenge])
+    /// Read the certificate that the Secret holds.
     case inspect
+    /// Ask the CA when to renew the certificate with this ARI identifier.
     case askForWindow(String)
+    /// Begin an order by making its key. This step and those down to `download` move the order through its `Phase`s.
     case makeKey
     case place(replacing: String?)
+    /// Fetch the order and its authorizations from the CA.
     case read
+    /// Publish the answers to the challenges.
     case present
+    /// Check that those answers can be reached.
     case check
+    /// Tell the CA to validate the challenges.
     case tell
     case finalize
     case download
@@ -36,10 +43,16 @@ extension Issuance {
     case failed(ACMEProblem)
   }
 
+  /// The step that is due. Cleaning up comes first, then a changed request or Secret, then the order under way, then renewal.
+  ///
   /// - Parameter goal: nil when the certificate is gone, or cannot be ordered.
   public func next(_ goal: IssuanceGoal?, at now: Int64) -> Step {
     if !leftovers.isEmpty { return .cleanUp(leftovers) }
-    if let order, goal?.request != request, !order.mayBeSigned || order.subject != goal?.subject { return .note }
+    if let order, goal?.request != request {
+      // The settings have changed. Noting that drops the order, unless its certificate may already exist and would still fit.
+      let isWorthKeeping: Bool = order.mayBeSigned && order.subject == goal?.subject
+      if !isWorthKeeping { return .note }
+    }
     guard let goal else {
       // Keep the record until its limits expire, or deleting and re-applying a Certificate would reset them.
       let end = max(validations.map { $0.time + ACMELimits.validationWindow }.max() ?? 0, embargo)
@@ -76,8 +89,11 @@ extension Issuance {
     let recent = (validations + goal.validations).filter {
       goal.ways[$0.name] != nil && $0.time + ACMELimits.validationWindow > now && accounts.contains($0.account)
     }
-    return Dictionary(grouping: recent, by: \.name).values.compactMap { own in
-      own.map(\.time).sorted(by: >).dropFirst(ACMELimits.validationsMax - 1).first.map { $0 + ACMELimits.validationWindow }
+    return Dictionary(grouping: recent, by: \.name).values.compactMap { ofOneName in
+      // A name is free again once the oldest of its latest `validationsMax` validations has left the window.
+      ofOneName.map(\.time).sorted(by: >).dropFirst(ACMELimits.validationsMax - 1).first.map {
+        $0 + ACMELimits.validationWindow
+      }
     }.max() ?? 0
   }
 
@@ -153,6 +169,7 @@ extension Issuance {
     advice.renewal = window.lowerBound + Int64(Double(window.upperBound - window.lowerBound) * draw)
   }
 
+  /// Follows the CA's view of the order: fails it, moves it to a later phase, or leaves it to be read again.
   private mutating func takeOrder(
     _ state: ACMEOrder, _ authorizations: [ACMEAuthorization], _ goal: IssuanceGoal, at now: Int64
   ) {
@@ -249,6 +266,8 @@ extension Issuance {
     order = current
   }
 
+  /// Handles a failed step. A transient error keeps the order, with a pause that doubles each time. Any other error, or too
+  /// many transient ones, fail the attempt.
   private mutating func stumble(over error: ACMEProblem, _ goal: IssuanceGoal, at now: Int64) {
     if var current = order, error.mayPass(ofPlacedOrder: current.phase != .keyed), current.stumbles < ACMELimits.stumblesMax {
       pauseEnd = now + max(1 << Int64(current.stumbles), error.retryAfter ?? 0)
@@ -257,14 +276,15 @@ extension Issuance {
       order = current
       return
     }
-    let former: Order? = order
+    let failedOrder: Order? = order
     fail(error.text, at: now)
     if let retryAfter = error.retryAfter {
       embargo = now + retryAfter
       embargoScope = goal.scope
       pauseEnd = max(pauseEnd, now + retryAfter)
     }
-    guard var kept = former, kept.mayBeSigned, now - kept.since < ACMELimits.issuanceMax else { return }
+    // `fail` has dropped the order. Restore one that the CA may have signed, since a new order would count against its limits.
+    guard var kept = failedOrder, kept.mayBeSigned, now - kept.since < ACMELimits.issuanceMax else { return }
     kept.warning = error.text
     kept.stumbles = 0
     kept.failures += 1

@@ -28,6 +28,8 @@ public struct Issuance: Hashable, Sendable {
     public let solver: Int
   }
 
+  /// What an order has last achieved, in order: its key is made; it is placed with the CA; its challenges are chosen, presented
+  /// and self-checked; the CA is told to validate them; the names are validated; the certificate is issued.
   public enum Phase: String, Hashable, Sendable {
     case keyed, placed, chosen, presented, checked, told, validated, issued
   }
@@ -36,6 +38,7 @@ public struct Issuance: Hashable, Sendable {
     /// The certificate's encrypted key. It is stored first, because a CA accepts only one key for an order.
     public let key: [UInt8]
     public internal(set) var phase: Phase = .keyed
+    /// When the order entered its phase.
     var since: Int64
     /// The order's URL or, from the `issued` phase on, the certificate's.
     public internal(set) var url: String = ""
@@ -66,6 +69,7 @@ public struct Issuance: Hashable, Sendable {
     }
   }
 
+  /// The CA's renewal window (ARI), the time drawn within it, and when to ask the CA again.
   struct Advice: Hashable, Sendable {
     var window: Range<Int64>?
     var renewal: Int64?
@@ -99,19 +103,24 @@ public struct Issuance: Hashable, Sendable {
   public init() {}
 
   /// When the next order begins; nil without a certificate.
+  ///
+  /// The earlier of the configured time and the CA's advice wins. Without either, it is when a third of the lifetime remains,
+  /// or half of a short one. A certificate is never renewed just after it was issued.
   public func renewalTime(_ rule: RenewalRule) -> Int64? {
     guard let held else { return nil }
     let life = max(0, held.notAfter - held.notBefore)
-    let written = rule.lead(inLife: life).map { held.notAfter - $0 }
+    let configured = rule.lead(inLife: life).map { held.notAfter - $0 }
     let advised = rule.asksAuthority ? advice.renewal.map { min($0, held.notAfter - life / 10) } : nil
     let usual = held.notAfter - life / (life < ACMELimits.shortLife ? 2 : 3)
-    let youth = min(max(2, life / 20), ACMELimits.youthMax)
-    return max([written, advised].compactMap(\.self).min() ?? usual, issuedAt + youth)
+    let minimumAge = min(max(2, life / 20), ACMELimits.youthMax)
+    return max([configured, advised].compactMap(\.self).min() ?? usual, issuedAt + minimumAge)
   }
 
   /// Whether an order is kept through the pause after a failure.
   public func keepsFailedOrder(at now: Int64) -> Bool {
-    order.map { $0.failures > 0 && $0.stumbles == 0 } == true && pauseEnd > now
+    guard let order else { return false }
+    let isPausedByFailure: Bool = order.failures > 0 && order.stumbles == 0
+    return isPausedByFailure && pauseEnd > now
   }
 
   /// The challenges that gateways have to answer now.

@@ -8,15 +8,15 @@ extension JSONValue {
   fileprivate static func fields(_ members: [String: JSONValue?]) -> JSONValue { .object(members.compactMapValues(\.self)) }
   fileprivate static func count(_ value: some BinaryInteger) -> JSONValue { .number("\(UInt64(clamping: value))") }
 
-  /// Bounded, so that sums of times cannot overflow.
-  fileprivate func time(_ name: String) -> Int64? { self[name]?.unsigned.map { Int64(min($0, 1 << 40)) } }
+  /// Reads a time or a count. It is bounded, so that sums cannot overflow.
+  fileprivate func boundedNumber(_ name: String) -> Int64? { self[name]?.unsigned.map { Int64(min($0, 1 << 40)) } }
   fileprivate func words(_ name: String) -> String { self[name]?.string ?? "" }
   fileprivate func challenges(_ name: String) -> [Issuance.Challenge] {
     (self[name]?.array ?? []).compactMap { item in
       ChallengeKind(rawValue: item.words("kind")).map {
         Issuance.Challenge(
           kind: $0, name: item.words("name"), url: item.words("url"), proof: item.words("proof"),
-          solver: Int(item.time("solver") ?? 0))
+          solver: Int(item.boundedNumber("solver") ?? 0))
       }
     }
   }
@@ -39,30 +39,32 @@ extension Issuance {
     issuer = json.words("issuer")
     server = json.words("server")
     secretVersion = json["secretVersion"]?.unsigned
-    if let start = json.time("notBefore"), let end = json.time("notAfter") {
+    if let start = json.boundedNumber("notBefore"), let end = json.boundedNumber("notAfter") {
       held = Held(notBefore: start, notAfter: end, identifier: json["identifier"]?.string)
     }
-    if let start = json.time("windowStart"), let end = json.time("windowEnd"), start < end { advice.window = start..<end }
-    advice.renewal = json.time("renewal")
-    advice.nextQuestion = json.time("nextQuestion") ?? 0
+    if let start = json.boundedNumber("windowStart"), let end = json.boundedNumber("windowEnd"), start < end {
+      advice.window = start..<end
+    }
+    advice.renewal = json.boundedNumber("renewal")
+    advice.nextQuestion = json.boundedNumber("nextQuestion") ?? 0
     if let item = json["order"], let phase = Phase(rawValue: item.words("phase")), let key = Base64.decode(item.words("key")) {
       order = Order(
-        key: key, phase: phase, since: item.time("since") ?? 0, url: item.words("url"),
+        key: key, phase: phase, since: item.boundedNumber("since") ?? 0, url: item.words("url"),
         challenges: item.challenges("challenges"),
-        stumbles: Int(item.time("stumbles") ?? 0), warning: item["warning"]?.string, subject: item.words("subject"),
-        failures: Int(item.time("failures") ?? 0), refusals: Int(item.time("refusals") ?? 0))
+        stumbles: Int(item.boundedNumber("stumbles") ?? 0), warning: item["warning"]?.string, subject: item.words("subject"),
+        failures: Int(item.boundedNumber("failures") ?? 0), refusals: Int(item.boundedNumber("refusals") ?? 0))
     }
     leftovers = json.challenges("leftovers")
     let ofIssuer: String = Validation.account(issuer, at: server)
     validations = (json["validations"]?.array ?? []).map {
-      Validation(name: $0.words("name"), time: $0.time("time") ?? 0, account: $0["account"]?.string ?? ofIssuer)
+      Validation(name: $0.words("name"), time: $0.boundedNumber("time") ?? 0, account: $0["account"]?.string ?? ofIssuer)
     }
     failedKind = ChallengeKind(rawValue: json.words("failedKind"))
-    failures = Int(json.time("failures") ?? 0)
+    failures = Int(json.boundedNumber("failures") ?? 0)
     problem = json["problem"]?.string
-    pauseEnd = json.time("pauseEnd") ?? 0
-    embargo = json.time("embargo") ?? 0
-    issuedAt = json.time("issuedAt") ?? 0
+    pauseEnd = json.boundedNumber("pauseEnd") ?? 0
+    embargo = json.boundedNumber("embargo") ?? 0
+    issuedAt = json.boundedNumber("issuedAt") ?? 0
     embargoScope = json.words("embargoScope")
   }
 
@@ -101,8 +103,8 @@ extension AccountRecord {
     url = json["url"]?.string
     thumbprint = json.words("thumbprint")
     problem = json["problem"]?.string
-    failures = Int(json.time("failures") ?? 0)
-    pauseEnd = json.time("pauseEnd") ?? 0
+    failures = Int(json.boundedNumber("failures") ?? 0)
+    pauseEnd = json.boundedNumber("pauseEnd") ?? 0
     certificateVersion = json["certificateVersion"]?.unsigned
   }
 

@@ -116,6 +116,7 @@ public struct ACMEAuthorization: Hashable, Sendable {
 public enum RenewalInformation {
   /// The certificate's identifier in ARI requests and in `replaces`.
   public static func identifier(authorityKey: [UInt8], serial: [UInt8]) -> String {
+    // The serial is encoded as a DER integer, which needs a leading zero byte if its top bit is set.
     let sign: [UInt8] = (serial.first ?? 0x80) >= 0x80 ? [0] : []
     return "\(Base64.encode(authorityKey, .url)).\(Base64.encode(sign + serial, .url))"
   }

@@ -32,6 +32,7 @@ final class BorderDriver: TurnHandler {
   /// The process is about to end, and would cut off a stream that began now.
   private(set) var isClosed: Bool = false
   private let port = BorderPort()
+  /// Until then, just after the start, a call that has no way to its site waits for one instead of being refused.
   private let settledAt: Instant = EventLoop.monotonicNow() + BorderLimits.settlingTime
   private var observed = BorderObservation()
   private var isObserving: Bool = false
@@ -49,12 +50,15 @@ final class BorderDriver: TurnHandler {
     tick()
   }
 
+  /// Adopts a plan: renews the TLS contexts, updates the connections to nodes and sites, and tells the links what has changed.
   func use(_ new: BorderPlan) {
     let old: BorderPlan = plan
     plan = new
     if new.identity.chain != old.identity.chain { tls = (try? Contexts(new)) ?? tls }
     if new.nodes != old.nodes || new.deadNodes != old.deadNodes {
-      nodes.close(of: old.deadNodes.union(old.nodes.keys).subtracting(new.deadNodes).subtracting(new.nodes.keys))
+      let formerMembers: Set<NodeName> = old.deadNodes.union(old.nodes.keys)
+      let departedMembers: Set<NodeName> = formerMembers.subtracting(new.deadNodes).subtracting(new.nodes.keys)
+      nodes.close(of: departedMembers)
       nodes.wait(for: new.deadNodes, at: loop.now)
     }
     // A changed key means a new pairing, even if the site's name is the same.
@@ -80,6 +84,7 @@ final class BorderDriver: TurnHandler {
     observeSoon()
   }
 
+  /// Returns the number of open streams. If there are none, the border takes no new ones from now on.
   func closeIfIdle() -> Int {
     let count: Int = sites.values.reduce(0) { $0 + $1.streamCount }
     if count == 0 { isClosed = true }
@@ -106,13 +111,15 @@ final class BorderDriver: TurnHandler {
   /// - Parameter borders: the other borders to try. It is empty for a stream from another node, which could otherwise loop.
   func cross(_ client: any RelayEnd, to route: SiteRoute, via borders: [NodeName]) {
     let site: PeerSite? = sites[route.site]
-    let own: [Relay.Way] = site?.ways(to: route) ?? []
-    let others: [Relay.Way] = borders.map { border in { [self] in nodes.open(route, atBorder: border, by: self) } }
-    if own.isEmpty, others.isEmpty, loop.now < settledAt, !client.isGone {
+    let overOwnLinks: [Relay.Way] = site?.ways(to: route) ?? []
+    let throughBorders: [Relay.Way] = borders.map { border in { [self] in nodes.open(route, atBorder: border, by: self) } }
+    if overOwnLinks.isEmpty, throughBorders.isEmpty, loop.now < settledAt, !client.isGone {
       loop.schedule(after: BorderLimits.tick / 4) { [self] in cross(client, to: route, via: borders) }
       return
     }
-    Relay.connect(client, by: (site?.hasLastingLink == true ? own + others : others + own)[...])
+    // The ways are tried in order. This node's links come last if they are all about to end.
+    let ways: [Relay.Way] = site?.hasLastingLink == true ? overOwnLinks + throughBorders : throughBorders + overOwnLinks
+    Relay.connect(client, by: ways[...])
   }
 
   // MARK: Observations

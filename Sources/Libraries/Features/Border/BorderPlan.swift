@@ -33,6 +33,7 @@ public struct BorderPlan: Sendable {
   public var isDraining: Bool = false
   public var listenAddresses: [SocketAddress] = []
   public var peers: [DNSLabel: Peer] = [:]
+  /// The advertisement that this site sends to its peers.
   public var news = SiteAdvertisement()
   /// See `DomainRule`.
   public var takenDomains: Set<String> = []

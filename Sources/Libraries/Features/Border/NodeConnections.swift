@@ -35,7 +35,8 @@ final class NodeConnections {
     deadSince = Dictionary(uniqueKeysWithValues: dead.map { ($0, deadSince[$0] ?? now) })
     guard !newlyDead.isEmpty else { return }
     for (wire, node) in wires.values where newlyDead.contains(node) && !wire.isOpen { wire.close("the node is gone") }
-    for lane in lanes where wires[ObjectIdentifier(lane.wire)].map({ newlyDead.contains($0.node) }) == true {
+    for lane in lanes {
+      guard let node = wires[ObjectIdentifier(lane.wire)]?.node, newlyDead.contains(node) else { continue }
       lane.outliveLink()
     }
   }
@@ -76,6 +77,7 @@ final class NodeConnections {
     }
   }
 
+  /// Adds a lane that closes unless its TLS handshake ends in time and shows a node of this site: `expected`, or any if nil.
   private func addLane(_ role: HTTP2Role, over wire: Wire, expecting expected: NodeName?, _ driver: BorderDriver) -> Lane {
     let lane = Lane(role, over: wire, isDialler: role == .client, on: driver.loop)
     let timer: TimerToken = driver.loop.schedule(after: BorderLimits.greetingTime) { wire.close("no handshake") }

@@ -44,12 +44,14 @@ struct TrialChain: Sendable {
     let kind = Regression.lostSuccesses
     let worse = calls.filter { $0.value.lasting.contains(kind) }
     guard !worse.isEmpty else { return nil }
-    let behind = reach(from: \.caller, to: \.called)
-    let before = reach(from: \.called, to: \.caller)
+    let downstream = reach(from: \.caller, to: \.called)
+    let upstream = reach(from: \.called, to: \.caller)
     // Skip the affected calls as counted at their other end, which adds no information.
     let judged = Set(changed.map { [$0.caller, $0.called] })
     for (pair, tried) in worse.sorted(by: { $0.key < $1.key }) where !judged.contains([pair.caller, pair.called]) {
-      guard behind.contains(pair.caller) || before.contains(pair.called), let usual = past[pair],
+      let isInChain: Bool = downstream.contains(pair.caller) || upstream.contains(pair.called)
+      // The calls must be worse than their whole history, and also than the last seconds before the trial.
+      guard isInChain, let usual = past[pair],
         kind.isLikely(tried.answers, beside: usual),
         kind.isLarge(tried.answers, beside: AnswerCounts(latest[pair]?.tally ?? Tally()))
       else { continue }

@@ -30,9 +30,11 @@ struct TrialComparison: Sendable {
   private let past: PairCalls.ByPair
   /// The calls of each caller-service pair just before the trial.
   private let latest: PairCalls.ByPair
+  /// The affected pairs that have to get requests on the trial nodes before the change counts as tried.
   private let expected: [TrialPair]
-  private var own: [TrialPair: Case] = [:]
-  private var others: PairCalls.ByPair = [:]
+  private var onTrialNodes: [TrialPair: Case] = [:]
+  /// The affected pairs' calls on the other nodes during the trial.
+  private var onOtherNodes: PairCalls.ByPair = [:]
   /// Pairs with any request, also a failed one.
   private var seen: Set<TrialPair> = []
   /// Pairs that were active as the trial began: the first step may count their requests from before it.
@@ -58,13 +60,13 @@ struct TrialComparison: Sendable {
     for count in trialNodes where scope.contains(count.pair) { candidate.add(count.tally) }
     for count in otherNodes where scope.contains(count.pair) {
       baseline.add(count.tally)
-      if others.hasRoom(for: count.pair) { others[count.pair, default: PairCalls()].add(count) }
+      if onOtherNodes.hasRoom(for: count.pair) { onOtherNodes[count.pair, default: PairCalls()].add(count) }
     }
     let tried = trialNodes.byPair
     let compared = otherNodes.byPair
     silence.observe(trialNodes: tried, others: compared)
     let theirs = compared.spread
-    for (pair, step) in tried.spread where own.hasRoom(for: pair) {
+    for (pair, step) in tried.spread where onTrialNodes.hasRoom(for: pair) {
       observe(step, of: pair, beside: theirs[pair]?.tally ?? Tally())
     }
     let active = Set(trialNodes.filter { $0.tally.requests > 0 }.map(\.pair)).subtracting(straddling)
@@ -72,23 +74,24 @@ struct TrialComparison: Sendable {
     if seen.count < TrialLimits.judgedPairsMax { seen.formUnion(active) }
   }
 
+  /// Judges one step of a pair against the other nodes or, if those had too few requests, against the pair's own history.
   private mutating func observe(_ step: PairCalls, of pair: TrialPair, beside theirs: Tally) {
-    var known = own[pair] ?? Case()
+    var state = onTrialNodes[pair] ?? Case()
     var usual = theirs
     if Self.isBaseline(theirs.requests, for: step.tally.requests) {
-      known.others.add(theirs)
+      state.others.add(theirs)
     } else {
-      usual = known.step(of: past[pair]?.tally ?? Tally(), beside: step.tally)
+      usual = state.step(of: past[pair]?.tally ?? Tally(), beside: step.tally)
     }
     let excused = Double(min(usual.requests, 1 << 50)) * excusedShare(of: pair)
     usual.failures = max(usual.failures, UInt64(excused.rounded()))
-    known.judge.observe(candidate: step.tally, baseline: usual)
+    state.judge.observe(candidate: step.tally, baseline: usual)
     if scope.contains(pair), let answers = step.remainingAnswers {
       // The baseline includes its failures, so that failures which turn into 4xx do not count as a regression.
-      known.calls.add(step: answers, beside: others[pair]?.answers ?? past[pair]?.answers ?? AnswerCounts())
-      known.cuts.add(step.cuts)
+      state.calls.add(step: answers, beside: onOtherNodes[pair]?.answers ?? past[pair]?.answers ?? AnswerCounts())
+      state.cuts.add(step.cuts)
     }
-    own[pair] = known
+    onTrialNodes[pair] = state
   }
 
   /// A baseline needs enough requests: against far fewer, even a pair that always fails does not look worse.
@@ -98,21 +101,22 @@ struct TrialComparison: Sendable {
 
   /// The pair's failure rate on the trial nodes just before the trial, which is not blamed on the change.
   private func excusedShare(of pair: TrialPair) -> Double {
-    guard let before = latest[pair].flatMap({ $0.tally.requests > 0 ? $0.tally : nil }) ?? past[pair]?.tally,
-      before.failures >= TrialLimits.excusingFailuresMin || !scope.contains(pair)
-    else { return 0 }
-    return before.share
+    let justBefore: Tally? = latest[pair].flatMap { $0.tally.requests > 0 ? $0.tally : nil }
+    guard let beforeTrial = justBefore ?? past[pair]?.tally else { return 0 }
+    // A few stray failures do not excuse a pair that the change affects.
+    let isExcused: Bool = beforeTrial.failures >= TrialLimits.excusingFailuresMin || !scope.contains(pair)
+    return isExcused ? beforeTrial.share : 0
   }
 
   /// Describes the pair with the strongest evidence of failure (`doubt`), if that reaches `least`.
   func failures(on nodes: String, doubted least: Double) -> String? {
-    worst(among: own.filter { $0.value.judge.doubt >= least }, on: nodes)
+    worst(among: onTrialNodes.filter { $0.value.judge.doubt >= least }, on: nodes)
   }
 
   /// Describes an affected pair that is still suspect. If the baseline also fails, one or two bad steps count as noise.
   func doubtedAtTheEnd(on nodes: String) -> String? {
-    let doubted = own.filter { pair, known in
-      let judge = known.judge
+    let doubted = onTrialNodes.filter { pair, state in
+      let judge = state.judge
       return scope.contains(pair) && judge.doubt >= Tally.weakEvidence
         && (judge.baseline.failures == 0 || judge.doubt > Tally.notableEvidence)
     }
@@ -126,9 +130,9 @@ struct TrialComparison: Sendable {
         b.value.judge.doubt, b.value.judge.candidate.failures, a.key
       )
     }
-    guard let (pair, known) = found else { return nil }
-    let usual = known.others.requests > 0 ? "\(known.others.failedText) on the other nodes" : earlierFailures(of: pair)
-    return "\(pair.text): \(known.judge.candidate.failedText) requests failed or were refused on \(nodes), \(usual)"
+    guard let (pair, state) = found else { return nil }
+    let usual = state.others.requests > 0 ? "\(state.others.failedText) on the other nodes" : earlierFailures(of: pair)
+    return "\(pair.text): \(state.judge.candidate.failedText) requests failed or were refused on \(nodes), \(usual)"
   }
 
   /// Describes pre-trial failures. A call that loses its service counts as a new pair, though the call is not new.
@@ -144,12 +148,14 @@ struct TrialComparison: Sendable {
 
   /// Describes the first affected pair whose responses are clearly worse, or probably worse at the end of the trial.
   func regression(on nodes: String, isAtEnd: Bool) -> String? {
-    let former = Dictionary(grouping: expected.filter { past[$0]?.answers != nil }, by: \.countingEnd)
-    for (pair, tried) in own.mapValues(\.calls).sorted(by: { $0.key < $1.key }) where tried.answers.total > 0 {
+    let pairsByCountingEnd = Dictionary(grouping: expected.filter { past[$0]?.answers != nil }, by: \.countingEnd)
+    for (pair, tried) in onTrialNodes.mapValues(\.calls).sorted(by: { $0.key < $1.key }) where tried.answers.total > 0 {
       let answers = tried.answers
-      let baselines = baselines(of: pair, beside: hasGrown(pair, by: \.total) ? former[pair.countingEnd] ?? [] : [])
+      // A pair whose calls have grown may have taken over those of another pair that is counted at the same end.
+      let siblings: [TrialPair] = hasGrown(pair, by: \.total) ? pairsByCountingEnd[pair.countingEnd] ?? [] : []
+      let baselines = baselines(of: pair, beside: siblings)
       // Each step used the pair's own baseline, which is meaningless if the pair has taken over another pair's calls.
-      let isMoved = baselines.contains { $0.answers != others[pair]?.answers && $0.answers != past[pair]?.answers }
+      let isMoved = baselines.contains { $0.answers != onOtherNodes[pair]?.answers && $0.answers != past[pair]?.answers }
       let candidates = isMoved ? Regression.allCases : tried.lasting
       // Blame the change only if the pair is worse than every baseline: the other nodes and its own history.
       guard let first = baselines.first,
@@ -166,9 +172,9 @@ struct TrialComparison: Sendable {
 
   /// Describes calls aborted by a timeout. Streams and sessions are rare and long-lived, so even one is significant.
   func cutCalls(on nodes: String) -> String? {
-    for (pair, tally) in own.mapValues(\.cuts).sorted(by: { $0.key < $1.key }) where tally.failures > 0 {
+    for (pair, tally) in onTrialNodes.mapValues(\.cuts).sorted(by: { $0.key < $1.key }) where tally.failures > 0 {
       var usual = past[pair]?.cuts ?? Tally()
-      usual.add(others[pair]?.cuts ?? Tally())
+      usual.add(onOtherNodes[pair]?.cuts ?? Tally())
       guard usual.failures == 0 || tally.evidence(beside: usual) >= Tally.clearEvidence else { continue }
       return "\(pair.text): a timeout has cut \(tally.failures) of its responses or connections on \(nodes), "
         + "and \(usual.failures) without the change"
@@ -178,22 +184,29 @@ struct TrialComparison: Sendable {
 
   /// Whether the count is at least twice that of the history, which spans up to ten minutes, so this errs towards false.
   private func hasGrown(_ pair: TrialPair, by count: (AnswerCounts) -> UInt64) -> Bool {
-    (own[pair].map { count($0.calls.answers) } ?? 0) / 2 >= max(1, past[pair]?.answers.map(count) ?? 0)
+    let duringTrial: UInt64 = onTrialNodes[pair].map { count($0.calls.answers) } ?? 0
+    let beforeTrial: UInt64 = past[pair]?.answers.map(count) ?? 0
+    return duringTrial / 2 >= max(1, beforeTrial)
   }
 
   /// The counts with which a pair is compared, each with the words that say where they come from.
   ///
+  /// A pair that has taken over other pairs' calls is compared with their history. Any other pair is compared with the other
+  /// nodes if they had enough calls, and with its own history if that has enough calls or is all there is.
+  ///
   /// - Parameter siblings: pairs whose calls may have become this one's, as a whole or in part.
   private func baselines(of pair: TrialPair, beside siblings: [TrialPair]) -> [(answers: AnswerCounts, place: String)] {
-    let isNew = (past[pair]?.answers?.total ?? 0) == 0 && (others[pair]?.answers?.total ?? 0) == 0
+    let isNew = (past[pair]?.answers?.total ?? 0) == 0 && (onOtherNodes[pair]?.answers?.total ?? 0) == 0
     let ceased = siblings.filter { !seen.contains($0) }
     let former = isNew && ceased.isEmpty ? siblings : ceased
     if let first = former.first {
       let all = former.reduce(into: AnswerCounts()) { $0.add(past[$1]?.answers ?? AnswerCounts()) }
       return [(all, "of \(first.text) before the trial")]
     }
-    let tried = own[pair]?.calls.answers.total ?? 0
-    let theirs = others[pair]?.answers.flatMap { Self.isBaseline($0.total, for: tried) ? ($0, "on the other nodes") : nil }
+    let tried = onTrialNodes[pair]?.calls.answers.total ?? 0
+    let theirs = onOtherNodes[pair]?.answers.flatMap {
+      Self.isBaseline($0.total, for: tried) ? ($0, "on the other nodes") : nil
+    }
     let before = past[pair]?.answers.flatMap {
       $0.total >= TrialLimits.requestsMin || theirs == nil ? ($0, "there before the trial") : nil
     }
@@ -202,14 +215,16 @@ struct TrialComparison: Sendable {
 
   /// Pairs that the change concerns and that have had no request on the trial nodes, unless their calls now succeed as another pair.
   var untried: [TrialPair] {
-    let successors = own.keys.filter { hasGrown($0, by: \.successes) }
-    let working = own.filter { $0.value.calls.answers.successes > $0.value.calls.answers.total / 2 }.keys
-    let grown = Set(successors.map(\.countingEnd))
-    let busy = Set(working.map(\.countingEnd))
+    let successors = onTrialNodes.keys.filter { hasGrown($0, by: \.successes) }
+    let working = onTrialNodes.filter { $0.value.calls.answers.successes > $0.value.calls.answers.total / 2 }.keys
+    let endsWithMoreSuccesses = Set(successors.map(\.countingEnd))
+    let endsThatMostlySucceed = Set(working.map(\.countingEnd))
     return expected.filter { pair in
       guard !seen.contains(pair) else { return false }
       if past[pair]?.answers == nil { return true }
-      let succeedsAsAnother = grown.contains(pair.countingEnd) || (busy.contains(pair.countingEnd) && silence.hasMoved(pair))
+      let succeedsAsAnother =
+        endsWithMoreSuccesses.contains(pair.countingEnd)
+        || (endsThatMostlySucceed.contains(pair.countingEnd) && silence.hasMoved(pair))
       return !succeedsAsAnother
     }
   }
@@ -219,9 +234,9 @@ struct TrialComparison: Sendable {
     func sum(_ all: PairCalls.ByPair) -> AnswerCounts {
       all.reduce(into: AnswerCounts()) { if scope.contains($1.key), let answers = $1.value.answers { $0.add(answers) } }
     }
-    let theirs = sum(others)
+    let theirs = sum(onOtherNodes)
     let (usual, place) = theirs.total > 0 ? (theirs, "on the other nodes") : (sum(past), "before")
-    let all = own.values.reduce(into: AnswerCounts()) { $0.add($1.calls.answers) }
+    let all = onTrialNodes.values.reduce(into: AnswerCounts()) { $0.add($1.calls.answers) }
     return all.latency("on \(nodes)", beside: usual, place)
       + (withDifferences ? all.differences("on \(nodes)", beside: usual, place) : "")
   }

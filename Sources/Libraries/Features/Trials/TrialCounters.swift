@@ -29,12 +29,12 @@ public struct TrialCounters: Sendable {
       answers.add(other.answers)
     }
 
-    func told(of pair: TrialPair) -> TrialAnswer.Count {
+    func reported(of pair: TrialPair) -> TrialAnswer.Count {
       TrialAnswer.Count(pair: pair, tally: tally, answers: answers, cuts: cuts > 0 ? cuts : nil)
     }
   }
 
-  /// A ring of five periods.
+  /// One pair's history: a ring of five periods of two minutes, and the latest two steps.
   private struct Recent: Sendable {
     var periods: InlineArray<5, Counts> = InlineArray(repeating: Counts())
     /// The last two steps outside trials; the later one has the number `step`.
@@ -54,7 +54,7 @@ public struct TrialCounters: Sendable {
       aged.advance(to: current)
       var latest = aged.earlier
       latest.add(aged.later)
-      var past = periods.indices.reduce(into: Counts()) { $0.add(periods[$1]) }.told(of: pair)
+      var past = periods.indices.reduce(into: Counts()) { $0.add(periods[$1]) }.reported(of: pair)
       past.latest = latest.tally
       past.latestSuccesses = latest.answers.successes
       past.pace = max(aged.earlier.requests, aged.later.requests)
@@ -64,6 +64,7 @@ public struct TrialCounters: Sendable {
     var tally: Tally { periods.indices.reduce(into: Tally()) { $0.add(periods[$1].tally) } }
   }
 
+  /// The trial in which this node takes part, as a trial node or as part of the baseline.
   private struct Attended: Sendable {
     let number: UInt64
     let stepsWanted: Int
@@ -124,14 +125,16 @@ public struct TrialCounters: Sendable {
     }
   }
 
+  /// Adds calls to the trial's current step, if there is one, and to the history.
+  /// Pairs beyond the limit are counted as `.other`.
   private mutating func add(_ counts: Counts, to named: TrialPair, at now: Instant) {
     advance(to: now)
     let hasRoom = max(recent.count, attended?.current.count ?? 0) < TrialLimits.pairsMax || recent[named] != nil
     let pair = hasRoom ? named : TrialPair(named.side, from: .other, to: .other)
     if nextStepEnd != nil { attended?.current[pair, default: Counts()].add(counts) }
     // Keep failures on trial nodes out of the history, or they would excuse the failures of the next trial.
-    var kept =
-      attended?.isTrialNode != true ? counts : Counts(requests: counts.requests - min(counts.requests, counts.failures))
+    let isTrialNode: Bool = attended?.isTrialNode == true
+    var kept = isTrialNode ? Counts(requests: counts.requests - min(counts.requests, counts.failures)) : counts
     if now < aftermathEnd { kept.cuts = 0 }
     recent[pair, default: Recent()].periods[Int(period % Self.periodCount)].add(kept)
     guard attended == nil else { return }
@@ -140,6 +143,7 @@ public struct TrialCounters: Sendable {
     recent[pair]?.later.add(counts)
   }
 
+  /// Moves the step and the period to the present, and empties the periods of the ring that are about to be reused.
   private mutating func advance(to now: Instant) {
     let reached = max(clockStep, now.nanoseconds / (UInt64(TrialLimits.stepSeconds) * 1_000_000_000))
     if attended == nil { step += reached - clockStep }
@@ -177,7 +181,7 @@ public struct TrialCounters: Sendable {
 
   public mutating func closeSteps(unanswered: Int = 0, outlasting: [TrialPair] = [], at now: Instant) {
     while let end = nextStepEnd, end <= now, let current = attended?.current {
-      attended?.closed.append(current.map { $0.value.told(of: $0.key) })
+      attended?.closed.append(current.map { $0.value.reported(of: $0.key) })
       attended?.unanswered.append(UInt32(clamping: unanswered))
       attended?.outlasting = Array(outlasting.prefix(TrialLimits.uncoveredMax))
       attended?.current = [:]

@@ -47,6 +47,9 @@ public struct TrialJudge: Sendable {
     }
   }
 
+  /// Evaluates the new steps, and decides. Harm drops the trial at once. A promotion needs all steps, enough requests, no
+  /// remaining doubt, and requests for every affected pair unless `allowsUntried` is set.
+  ///
   /// - Parameters:
   ///   - answers: each node's answer to its entry in `questions`.
   ///   - gone: members that are dead or have left.
@@ -80,14 +83,14 @@ public struct TrialJudge: Sendable {
     }
     if let doubted = comparison.doubtedAtTheEnd(on: names) { return ruling(.drop, "inconclusive: \(doubted); try it longer") }
     let silent = TrialPair.list(comparison.untried, besides: trial.furtherUncovered)
-    let open = TrialPair.list(trial.nodes.flatMap { answers[$0]?.outlasting ?? [] }, besides: 0).map {
+    let untriedTimeout = TrialPair.list(trial.nodes.flatMap { answers[$0]?.outlasting ?? [] }, besides: 0).map {
       "the new timeout on the streams or connections of \($0) that were open before the trial"
     }
     let gap =
       silent.map { "\($0) had no request on \(names); try it longer or on more nodes" }
-      ?? open.map { "\($0); reopen them during a trial" }
+      ?? untriedTimeout.map { "\($0); reopen them during a trial" }
     if let gap, !trial.allowsUntried { return ruling(.drop, "not tried: \(gap), or add --allow-untried; \(counts)") }
-    let gaps = [silent, open].compactMap(\.self).map { "; not tried: \($0)" }
+    let gaps = [silent, untriedTimeout].compactMap(\.self).map { "; not tried: \($0)" }
     return ruling(.promote, "\(counts)\(gaps.joined()); bodies were not compared")
   }
 
@@ -130,12 +133,13 @@ public struct TrialJudge: Sendable {
   }
 
   /// Detects hung requests, which may end too late to be counted. The pre-trial level allows for long polls.
-  private func hanging(_ own: [TrialAnswer]) -> String? {
-    let series = own.compactMap(\.unanswered).map { $0.prefix(judgedSteps + 1).map(Double.init) }
-    let before = series.compactMap(\.first).reduce(0, +)
+  private func hanging(_ ofTrialNodes: [TrialAnswer]) -> String? {
+    // Each node's series has its count before the trial, and then one count for each step.
+    let series = ofTrialNodes.compactMap(\.unanswered).map { $0.prefix(judgedSteps + 1).map(Double.init) }
+    let beforeTrial = series.compactMap(\.first).reduce(0, +)
     let during = series.flatMap { $0.dropFirst() }.reduce(0, +)
-    let steps = (1...judgedSteps).count { step in series.contains { $0.count > step && $0[step] > 0 } }
-    guard steps >= TrialLimits.stepsMin - 1, during > 3 * before * Double(judgedSteps),
+    let stepsWithHangs = (1...judgedSteps).count { step in series.contains { $0.count > step && $0[step] > 0 } }
+    guard stepsWithHangs >= TrialLimits.stepsMin - 1, during > 3 * beforeTrial * Double(judgedSteps),
       during >= max(10, Regression.tolerance * Double(comparison?.candidate.requests ?? 0))
     else { return nil }
     return
@@ -146,8 +150,8 @@ public struct TrialJudge: Sendable {
   private mutating func evaluateSteps(_ answers: [NodeName: TrialAnswer], gone: Set<NodeName>) -> String? {
     if judgedSteps == 0 { pasts.merge(answers.compactMapValues(\.past)) { known, _ in known } }
     if let node = trial.nodes.first(where: { answers[$0]?.ageMilliseconds == nil }) { return "waiting for \(node)" }
-    let own = trial.nodes.compactMap { answers[$0] }
-    served = .milliseconds(own.compactMap(\.ageMilliseconds).max() ?? 0)
+    let ofTrialNodes = trial.nodes.compactMap { answers[$0] }
+    served = .milliseconds(ofTrialNodes.compactMap(\.ageMilliseconds).max() ?? 0)
     if comparison == nil {
       let past = trial.nodes.flatMap { pasts[$0] ?? [] }
       comparison = TrialComparison(scope: trial.scope, past: past, uncovered: trial.uncovered)
@@ -159,16 +163,16 @@ public struct TrialJudge: Sendable {
       return
         "waiting for \(silent.keys.sorted().map(\.string).joined(separator: ", ")), with a fifth or more of the other requests"
     }
-    let age = own.compactMap(\.ageMilliseconds).min() ?? 0
+    let age = ofTrialNodes.compactMap(\.ageMilliseconds).min() ?? 0
     let punctual = living.keys.filter { node in
       answers[node]?.ageMilliseconds.map { $0 >= age - min(age, Self.latenessMilliseconds) } ?? false
     }
-    let others = punctual.compactMap { answers[$0] }
+    let ofBaselineNodes = punctual.compactMap { answers[$0] }
     let withPast = punctual.filter { pasts[$0] != nil }.compactMap { answers[$0] }
-    let closed = (own + others).map(\.steps.count).min() ?? 0
-    for step in 0..<min(closed, trial.steps - judgedSteps) where harm == nil {
-      let tried = own.flatMap { $0.steps[step] }
-      let compared = others.flatMap { $0.steps[step] }
+    let completedSteps = (ofTrialNodes + ofBaselineNodes).map(\.steps.count).min() ?? 0
+    for step in 0..<min(completedSteps, trial.steps - judgedSteps) where harm == nil {
+      let tried = ofTrialNodes.flatMap { $0.steps[step] }
+      let compared = ofBaselineNodes.flatMap { $0.steps[step] }
       comparison?.observe(trialNodes: tried, others: compared)
       if chain == nil { chain = TrialChain(scope: trial.scope, past: pasts.values.flatMap { $0 }) }
       chain?.observe(tried + withPast.flatMap { $0.steps[step] })
@@ -181,7 +185,8 @@ public struct TrialJudge: Sendable {
       if let comparison, let regression = comparison.regression(on: names, isAtEnd: judgedSteps == trial.steps) {
         harm = regression + comparison.latency(on: names)
       } else {
-        harm = hanging(own) ?? comparison?.silence.sentence(on: names).map { "not analyzed: \($0)" } ?? chain?.regression
+        harm =
+          hanging(ofTrialNodes) ?? comparison?.silence.sentence(on: names).map { "not analyzed: \($0)" } ?? chain?.regression
       }
     }
     return nil

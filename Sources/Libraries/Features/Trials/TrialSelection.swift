@@ -62,20 +62,21 @@ public struct TrialSelection: Sendable {
 
   /// Greedy set cover: repeatedly picks the node with the most uncovered pairs.
   private static func cover(_ answers: [NodeName: TrialAnswer], preferring nodes: [NodeName]) -> Set<NodeName> {
-    var most: [TrialPair: UInt64] = [:]
+    var mostRequests: [TrialPair: UInt64] = [:]
     for count in answers.values.flatMap({ $0.pairs ?? [] }) {
-      most[count.pair] = max(most[count.pair] ?? 0, count.tally.requests)
+      mostRequests[count.pair] = max(mostRequests[count.pair] ?? 0, count.tally.requests)
     }
     // A node covers a pair only if it sees that pair often enough to exercise it during the trial.
-    var open = nodes.map { node in
-      Set((answers[node]?.pairs ?? []).filter { $0.tally.requests >= (most[$0.pair] ?? 0) / 4 }.map(\.pair))
+    var uncoveredByNode = nodes.map { node in
+      Set((answers[node]?.pairs ?? []).filter { $0.tally.requests >= (mostRequests[$0.pair] ?? 0) / 4 }.map(\.pair))
     }
     var chosen: Set<NodeName> = []
-    while chosen.count < TrialLimits.nodesMax, let best = open.indices.max(by: { open[$0].count < open[$1].count }),
-      case let taken = open[best], !taken.isEmpty
+    while chosen.count < TrialLimits.nodesMax,
+      let best = uncoveredByNode.indices.max(by: { uncoveredByNode[$0].count < uncoveredByNode[$1].count }),
+      case let taken = uncoveredByNode[best], !taken.isEmpty
     {
       chosen.insert(nodes[best])
-      for index in open.indices where !open[index].isEmpty { open[index].subtract(taken) }
+      for index in uncoveredByNode.indices where !uncoveredByNode[index].isEmpty { uncoveredByNode[index].subtract(taken) }
     }
     return chosen
   }

@@ -27,12 +27,15 @@ struct TrialSilence: Sendable {
 
   /// Describes a pair whose traffic has stopped, unless it stopped on the other nodes too or moved to another pair.
   func sentence(on nodes: String) -> String? {
-    guard steps.count == TrialLimits.stepsMin,
-      let pair = watched.first(where: { pace(of: $0) == 0 && goesOn[$0] != false && !hasMoved($0) })
-    else { return nil }
+    guard steps.count == TrialLimits.stepsMin, let pair = watched.first(where: hasStoppedOnlyOnTrialNodes) else { return nil }
     let seconds = TrialLimits.stepsMin * TrialLimits.stepSeconds
     let elsewhere = goesOn[pair] == true ? ", while it goes on at the other nodes" : ""
     return "\(pair.text) was busy on \(nodes) before the trial and has had no request there for \(seconds) s\(elsewhere)"
+  }
+
+  private func hasStoppedOnlyOnTrialNodes(_ pair: TrialPair) -> Bool {
+    let hasStoppedElsewhere: Bool = goesOn[pair] == false
+    return pace(of: pair) == 0 && !hasStoppedElsewhere && !hasMoved(pair)
   }
 
   /// The pair that has ceased while `pair` has appeared.
@@ -41,6 +44,7 @@ struct TrialSilence: Sendable {
       .max { ($0.value, $0.key) < ($1.value, $1.key) }?.key
   }
 
+  /// The pair's average requests in the last few steps on the trial nodes.
   private func pace(of pair: TrialPair) -> Double {
     steps.reduce(0.0) { $0 + Double($1[pair]?.tally.requests ?? 0) } / Double(max(1, steps.count))
   }

@@ -68,6 +68,7 @@ final class Wire: EventHandler, TurnHandler {
     flush()
   }
 
+  /// Schedules `turnEnded`, which does all pending reads and writes, and reports a close to the owner.
   func flush() {
     guard !isScheduled else { return }
     isScheduled = true
@@ -138,7 +139,9 @@ final class Wire: EventHandler, TurnHandler {
       for _ in 0..<BorderLimits.readsPerTurn where phase == .open && mayRead && !isPaused {
         switch session?.read(into: raw) ?? Socket.read(descriptor, into: raw) {
         case .bytes(let count):
-          mayRead = hasPeerClosed || !(session?.hasDrainedSocket ?? (count < raw.count))
+          // After the peer has closed, no further event comes, so reading goes on until it finds the end of the stream.
+          let isSocketDrained: Bool = session?.hasDrainedSocket ?? (count < raw.count)
+          mayRead = hasPeerClosed || !isSocketDrained
           owner?.wireReceived(UnsafeBufferPointer(rebasing: buffer[..<count]))
         case .wouldBlock: mayRead = false
         case .endOfStream: close("the connection has ended")
@@ -149,6 +152,7 @@ final class Wire: EventHandler, TurnHandler {
     if mayRead, !isPaused { flush() }
   }
 
+  /// Writes until the socket is full. Whenever the output is used up, it asks the owner for as much as the backlog allows.
   private func write() {
     while phase == .open {
       if unwritten == 0 {

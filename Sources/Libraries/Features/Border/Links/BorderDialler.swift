@@ -8,7 +8,8 @@ final class BorderDialler {
   private let address: BorderAddress
   private let site: PeerSite
   private var link: (link: SiteLink, address: SocketAddress)?
-  private var underWay: [BorderHello.Lane: Int] = [:]
+  /// The connections being dialled, by purpose. The `.news` connection is the link itself, and its DNS lookup counts as a dial.
+  private var pendingDials: [BorderHello.Lane: Int] = [:]
   private var backoff: Backoff = BorderLimits.redialling
   private var nextAttempt: Instant = .zero
   /// The failure count selects among a name's addresses, so an address that works is kept.
@@ -20,19 +21,22 @@ final class BorderDialler {
     self.site = site
   }
 
+  /// Dials the lanes that the link lacks in either direction, or a new link if there is no usable one.
+  ///
   /// - Parameter isWanted: false for an address that a connected site does not name any more.
   func tick(isWanted: Bool) {
     guard loop.now >= nextAttempt else { return }
     if let (link, resolved) = link, !link.isClosed, !link.channel.isPeerLeaving {
       if link.isWhole { backoff.reset() }
       for (lane, role) in [(BorderHello.Lane.callsOfDialler, HTTP2Role.client), (.callsOfListener, .server)] {
-        for _ in 0..<max(0, BorderLimits.lanes - link.count(role) - underWay[lane, default: 0]) {
+        let missingLanes: Int = BorderLimits.lanes - link.count(role) - pendingDials[lane, default: 0]
+        for _ in 0..<max(0, missingLanes) {
           dial(lane, of: link.id, at: resolved) {
             if link.isClosed { $0.close("its link has ended") } else { link.addLane(role, over: $0) }
           }
         }
       }
-    } else if isWanted, underWay[.news, default: 0] == 0 {
+    } else if isWanted, pendingDials[.news, default: 0] == 0 {
       link = nil
       resolve()
     }
@@ -40,11 +44,11 @@ final class BorderDialler {
 
   private func resolve() {
     if let ip = IPAddress(address.host) { return dialLink(among: [ip]) }
-    underWay[.news] = 1
+    pendingDials[.news] = 1
     let bound: LoopBound<BorderDialler> = LoopBound(self, on: loop)
     site.driver.surroundings.lookUp(address.host) { found in
       bound.loop.post {
-        bound.value.underWay[.news] = 0
+        bound.value.pendingDials[.news] = 0
         bound.value.dialLink(among: found)
       }
     }
@@ -56,12 +60,14 @@ final class BorderDialler {
     let resolved: SocketAddress = .ip(found[failures % found.count], port: address.port)
     dial(.news, of: id, at: resolved) { [self] wire in
       link = (site.addLink(id, over: wire, isDialler: true), resolved)
+      // Dial the link's lanes at once, and only then pause, in case the link ends right away.
       nextAttempt = .zero
       tick(isWanted: true)
       nextAttempt = loop.now + backoff.next()
     }
   }
 
+  /// Opens one connection of a link, and calls `accepted` once both sides have proved that they know the pair's key.
   private func dial(
     _ lane: BorderHello.Lane, of link: UInt64, at resolved: SocketAddress, then accepted: @escaping (Wire) -> Void
   ) {
@@ -77,14 +83,14 @@ final class BorderDialler {
     var hello = BorderHello(
       site: site.driver.plan.site, trustDomain: site.driver.plan.trustDomain, link: link, lane: lane)
     var refusal: BorderRefusal?
-    underWay[lane, default: 0] += 1
+    pendingDials[lane, default: 0] += 1
     Greeting(over: wire, on: loop) { [self] proof in
       proof.sign(&hello, key: key, secret: site.peer.secret)
       wire.send(FrameBuffer.frame(hello.bytes))
     } greeted: { [self] frame, proof in
       switch try? BorderWelcome(decoding: frame) {
       case .accepted(let shown) where proof.isOfListener(shown, to: hello, key: key) && !site.isRemoved:
-        underWay[lane, default: 0] -= 1
+        pendingDials[lane, default: 0] -= 1
         accepted(wire)
       case .refused(let reason):
         refusal = reason
@@ -92,7 +98,7 @@ final class BorderDialler {
       default: wire.close("the server does not know the key of this pair of sites")
       }
     } failed: { [self] reason in
-      underWay[lane, default: 0] -= 1
+      pendingDials[lane, default: 0] -= 1
       if lane == .news { failures += 1 }
       failed(reason, isRefused: refusal?.isLasting == true)
     }

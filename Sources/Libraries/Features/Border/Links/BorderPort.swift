@@ -44,6 +44,7 @@ final class BorderPort {
     greetings.append(Greeting(over: wire, on: driver.loop, greeted: greeted))
   }
 
+  /// Checks a dialler's greeting, and makes its connection a new link (`.news`) or a lane of an existing link.
   private static func admit(_ hello: BorderHello, over wire: Wire, _ proof: PairProof, _ driver: BorderDriver)
     throws(BorderRefusal)
   {
@@ -56,7 +57,7 @@ final class BorderPort {
       site.enrolment = enrolment
       driver.observeSoon()
       throw .enrolling
-    case .accepted(let own):
+    case .accepted(let listenerProof):
       if hello.lane == .news {
         guard site.hasRoomForLink else { throw .tooManyLinks }
         _ = site.addLink(hello.link, over: wire, isDialler: false)
@@ -64,7 +65,7 @@ final class BorderPort {
         guard let link = site.links.first(where: { $0.id == hello.link && !$0.isClosed }) else { throw .unknownLink }
         link.addLane(hello.lane == .callsOfDialler ? .server : .client, over: wire)
       }
-      wire.send(FrameBuffer.frame(BorderWelcome.accepted(proof: own).bytes))
+      wire.send(FrameBuffer.frame(BorderWelcome.accepted(proof: listenerProof).bytes))
     }
   }
 }

@@ -37,11 +37,12 @@ final class PeerSite {
     endedLinks.removeAll(where: \.lanes.isEmpty)
     for link in links + endedLinks { link.tick() }
     guard !driver.isLeaving else { return }
-    let named: [BorderAddress] = links.filter { !$0.channel.isPeerLeaving }.flatMap { $0.channel.news?.addresses ?? [] }
+    // Once the site advertises its addresses, only those are dialled. Until then, every recorded address is.
+    let advertised: [BorderAddress] = links.filter { !$0.channel.isPeerLeaving }.flatMap { $0.channel.news?.addresses ?? [] }
     diallers = diallers.filter { peer.record.addresses.contains($0.key) }
     for address in peer.record.addresses {
       if diallers[address] == nil { diallers[address] = BorderDialler(to: address, of: self) }
-      diallers[address]?.tick(isWanted: named.isEmpty || named.contains(address))
+      diallers[address]?.tick(isWanted: advertised.isEmpty || advertised.contains(address))
     }
   }
 
@@ -61,6 +62,7 @@ final class PeerSite {
     return link
   }
 
+  /// Keeps an ended link for the streams that its lanes still carry, and notes why it ended and when the site was last heard.
   func ended(_ link: SiteLink, because reason: String) {
     links.removeAll { $0 === link }
     endedLinks.append(link)
@@ -114,19 +116,22 @@ final class PeerSite {
 
   var observation: BorderObservation.Site {
     var seen = BorderObservation.Site()
-    let whole: [SiteLink] = links.filter(\.isWhole)
-    let staying: [SiteLink] = whole.filter { !$0.channel.isPeerLeaving }
+    let establishedLinks: [SiteLink] = links.filter(\.isWhole)
+    let lastingLinks: [SiteLink] = establishedLinks.filter { !$0.channel.isPeerLeaving }
     seen.enrolment = enrolment
     // Prefer the advertisements of peers that are staying, since a replaced process sends no updates.
-    seen.news = (staying.isEmpty ? whole : staying).compactMap(\.channel.news).max { $0.knowsLess(than: $1) }
-    seen.status.isConnected = !whole.isEmpty
-    seen.status.paths = whole.filter { !$0.isLastResort }.reduce(0) { $0 &+ $1.id }
-    seen.status.roundTrip = whole.compactMap(\.channel.roundTrip).min() ?? 0
-    if whole.isEmpty {
+    seen.news = (lastingLinks.isEmpty ? establishedLinks : lastingLinks).compactMap(\.channel.news).max {
+      $0.knowsLess(than: $1)
+    }
+    seen.status.isConnected = !establishedLinks.isEmpty
+    // The sum of the links' random ids is a fingerprint, which changes whenever the set of preferred links does.
+    seen.status.paths = establishedLinks.filter { !$0.isLastResort }.reduce(0) { $0 &+ $1.id }
+    seen.status.roundTrip = establishedLinks.compactMap(\.channel.roundTrip).min() ?? 0
+    if establishedLinks.isEmpty {
       let dialled: [(reason: String, isRefused: Bool)] = peer.record.addresses.compactMap { dialFailures[$0] }
       let failure: (reason: String, isRefused: Bool)? = dialled.first(where: \.isRefused) ?? dialled.first ?? lastEnd
-      seen.status.problem =
-        failure?.reason ?? (peer.record.addresses.isEmpty ? "no border of that site has dialled in" : "connecting")
+      let waitsToBeDialled: Bool = peer.record.addresses.isEmpty
+      seen.status.problem = failure?.reason ?? (waitsToBeDialled ? "no border of that site has dialled in" : "connecting")
       seen.status.isRefused = failure?.isRefused == true || lastEnd?.isRefused == true
       seen.status.heardAt = heardAtMilliseconds
     } else if let overflowedAt, driver.loop.now - overflowedAt < Self.overflowShown {

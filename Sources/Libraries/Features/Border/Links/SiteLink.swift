@@ -34,6 +34,7 @@ final class SiteLink: WireOwner {
   var isLastResort: Bool { site.driver.isLeaving || channel.isDraining || channel.isPeerLeaving || channel.isPeerDraining }
   var streamCount: Int { lanes.reduce(0) { $0 + $1.streamCount } }
 
+  /// The number of lanes on which this border has the role: `.client` lanes carry its calls, `.server` lanes the peer's.
   func count(_ role: HTTP2Role) -> Int { lanes.count { $0.session.role == role } }
 
   func addLane(_ role: HTTP2Role, over wire: Wire) {
@@ -90,14 +91,14 @@ final class SiteLink: WireOwner {
   func wireOpened() {}
 
   func wireReceived(_ bytes: UnsafeBufferPointer<UInt8>) {
-    let news: SiteAdvertisement? = channel.news
+    let formerAdvertisement: SiteAdvertisement? = channel.news
     let wasWhole = isWhole
     let wasLastResort = isLastResort
     do { try channel.receive(bytes, at: loop.now) } catch {
       return wire.close(error == .tooLong ? "it has more exports or CAs than the limits allow" : "its updates cannot be read")
     }
     if channel.isRemoved { return wire.close("it has removed this site") }
-    if wasWhole != isWhole || wasLastResort != isLastResort || news != channel.news { site.driver.observeSoon() }
+    if wasWhole != isWhole || wasLastResort != isLastResort || formerAdvertisement != channel.news { site.driver.observeSoon() }
     wire.flush()
   }
 

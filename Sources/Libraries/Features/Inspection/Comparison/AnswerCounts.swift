@@ -83,8 +83,8 @@ public struct AnswerCounts: Hashable, Sendable, Codable {
   /// `; median latency 7 ms on v2, 6 ms on v1`; empty where the candidate has no durations.
   public func latency(_ place: String, beside baseline: AnswerCounts, _ otherPlace: String) -> String {
     func text(_ milliseconds: Double) -> String { milliseconds < 1 ? "under 1 ms" : "\(Int(milliseconds.rounded())) ms" }
-    guard let own = durations.percentile(0.5) else { return "" }
-    return "; median latency \(text(own)) \(place)"
+    guard let median = durations.percentile(0.5) else { return "" }
+    return "; median latency \(text(median)) \(place)"
       + (baseline.durations.percentile(0.5).map { ", \(text($0)) \(otherPlace)" } ?? "")
   }
 

@@ -14,7 +14,7 @@ public struct Judge: Hashable, Sendable, Codable {
   /// The candidate's calls over all analysis intervals.
   public private(set) var candidate = Tally()
   public private(set) var baseline = Tally()
-  /// The calls since the candidate became worse.
+  /// The calls since the candidate became worse: the candidate's in `suspect`, and the baseline's in `control`.
   private var suspect = Tally()
   private var control = Tally()
   /// A cap on `doubt` that rises with each bad interval, so that a single burst of failures cannot cause a rollback.
@@ -24,13 +24,20 @@ public struct Judge: Hashable, Sendable, Codable {
 
   public init() {}
 
+  /// Adds the calls of one interval, and updates `doubt`.
+  ///
+  /// A bad interval raises `ceiling`, and one that is better than the suspect calls lowers it. The candidate is acquitted once
+  /// the ceiling is used up, or the suspect calls as a whole are no longer worse.
+  ///
   /// - Parameter limit: the share of requests that may fail, from 0 to 1.
   public mutating func observe(candidate: Tally, baseline: Tally, limit: Double = Judge.defaultLimit) {
     self.candidate.add(candidate)
     self.baseline.add(baseline)
     func isWorse(_ own: Tally, _ other: Tally) -> Bool { own.share > limit && own.isFarAbove(other) }
+    // An interval whose failure rate has fallen to a quarter is a recovery, even if it is still worse than the baseline.
     let isBad = isWorse(candidate, baseline) && candidate.share > suspect.share / 4
-    let change = isBad ? Tally.weakEvidence : min(0, Self.chanceEvidence - suspect.evidence(beside: candidate))
+    let evidenceOfRecovery: Double = suspect.evidence(beside: candidate)
+    let change = isBad ? Tally.weakEvidence : min(0, Self.chanceEvidence - evidenceOfRecovery)
     ceiling = min(Tally.clearEvidence, ceiling + change)
     suspect.add(candidate)
     control.add(baseline)
@@ -48,8 +55,9 @@ public struct Judge: Hashable, Sendable, Codable {
 
   /// - Parameter needed: the requests that the candidate must have had before it may go on.
   func verdict(needing needed: UInt64, _ names: (baseline: String, candidate: String), failed: String = "failed") -> Verdict {
-    let (own, other) = doubt >= Tally.weakEvidence ? (suspect, control) : (candidate, baseline)
-    let counts = "\(own.failedText) requests \(failed) on \(names.candidate), \(other.failedText) on \(names.baseline)"
+    let (ofCandidate, ofBaseline) = doubt >= Tally.weakEvidence ? (suspect, control) : (candidate, baseline)
+    let counts =
+      "\(ofCandidate.failedText) requests \(failed) on \(names.candidate), \(ofBaseline.failedText) on \(names.baseline)"
     if doubt >= Tally.clearEvidence { return Verdict(.takeBack, counts) }
     if doubt >= Tally.weakEvidence { return Verdict(.object, "inconclusive: \(counts)") }
     return candidate.requests < needed ? Verdict(.wait, "\(candidate.requests) of \(needed) requests") : Verdict(.goOn, counts)
@@ -62,6 +70,8 @@ public struct Judge: Hashable, Sendable, Codable {
     for count in [candidate, baseline].flatMap({ [$0.requests, $0.failures] }) { writer.varint(count) }
   }
 
+  /// Reads both layouts of the first six words. `encode` writes `doubt`, `ceiling` and four counts. Release 0.4.0 wrote three
+  /// pairs of scores and no counts. A count read as a `Double` is subnormal or 0, which tells the layouts apart.
   init(from reader: inout ByteReader) throws(ByteError) {
     var words: [UInt64] = []
     for _ in 0..<6 { words.append(try reader.uint64()) }

@@ -91,6 +91,7 @@ extension Regression {
           Tally(requests: baseline.total, failures: count(baseline))
         )
       }
+      // Name the response class whose share has grown most. A regression of time names the slow calls instead.
       var named = counts("got 4xx", \.rejections)
       for other in [counts("got 3xx", \.redirects), counts("failed", \.failures)]
       where other.own.share - other.usual.share > named.own.share - named.usual.share {

@@ -27,9 +27,9 @@ struct CallBaseline: Hashable, Sendable, Codable {
   /// Merges two nodes' baselines. One that saw a fault begin wins, since a node that started later treats it as normal.
   func adding(_ other: CallBaseline) -> CallBaseline {
     guard (worseSince == nil) == (other.worseSince == nil) else {
-      var known = worseSince == nil ? other : self
-      known.successesAnHour = successesAnHour + other.successesAnHour
-      return known
+      var withFault = worseSince == nil ? other : self
+      withFault.successesAnHour = successesAnHour + other.successesAnHour
+      return withFault
     }
     var sum = self
     sum.answers.add(other.answers)
@@ -90,18 +90,21 @@ struct BaselineEstimator: Sendable {
     }
   }
 
+  /// Judges the pending calls at the end of a time step. Clearly worse calls are discarded and mark the start of a fault,
+  /// doubtful ones stay pending for more evidence, and normal ones join the baseline.
   mutating func closeStep(at milliseconds: UInt64) {
     pendingSteps += 1
     guard pending.total > 0 else { return }
     let isWorse = Regression.ofPairs.contains { regression in
       let comparison = Regression.Comparison(regression, pending, beside: good)
-      let (now, before) = comparison.tallies
-      return regression.isClear(now, after: before) && comparison.isLarge
+      let (ofPending, ofBaseline) = comparison.tallies
+      return regression.isClear(ofPending, after: ofBaseline) && comparison.isLarge
     }
     if isWorse {
       let since = worseSince ?? milliseconds - min(milliseconds, CallSeriesSteps.milliseconds)
       worseSince = since
-      if milliseconds > since + Self.outlasting * max(1, goodSteps) * CallSeriesSteps.milliseconds { learn(anew: true) }
+      let healthyMilliseconds: UInt64 = max(1, goodSteps) * CallSeriesSteps.milliseconds
+      if milliseconds > since + Self.outlasting * healthyMilliseconds { learn(anew: true) }
     } else if isPendingDoubtful, pendingSteps < CallSeriesSteps.count {
       return
     } else {

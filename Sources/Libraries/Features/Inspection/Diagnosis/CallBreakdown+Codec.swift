@@ -12,13 +12,13 @@ extension CallBreakdown {
       for period in row.periods { period.encode(to: &writer) }
     }
     writer.count(usual.count)
-    for (pair, known) in usual {
+    for (pair, baseline) in usual {
       for party in [pair.caller, pair.called] { party.encode(to: &writer) }
-      let answers = known.answers
+      let answers = baseline.answers
       for count in [answers.successes, answers.redirects, answers.rejections, answers.failures] { writer.varint(count) }
       answers.durations.encode(to: &writer)
-      writer.varint(known.successesAnHour)
-      writer.varint(known.worseSince ?? 0)
+      writer.varint(baseline.successesAnHour)
+      writer.varint(baseline.worseSince ?? 0)
     }
     writer.count(waitingSince.count)
     for (pair, since) in waitingSince {
@@ -42,16 +42,16 @@ extension CallBreakdown {
     }
     for _ in 0..<(try reader.count(max: InspectionLimits.breakdownRowsMax)) {
       let pair = CallPair(caller: try CallParty(from: &reader), called: try CallParty(from: &reader))
-      var known = CallBaseline()
-      known.answers.successes = try reader.number()
-      known.answers.redirects = try reader.number()
-      known.answers.rejections = try reader.number()
-      known.answers.failures = try reader.number()
-      known.answers.durations = try DurationCounts(from: &reader)
-      known.successesAnHour = try reader.number()
+      var baseline = CallBaseline()
+      baseline.answers.successes = try reader.number()
+      baseline.answers.redirects = try reader.number()
+      baseline.answers.rejections = try reader.number()
+      baseline.answers.failures = try reader.number()
+      baseline.answers.durations = try DurationCounts(from: &reader)
+      baseline.successesAnHour = try reader.number()
       let since = try reader.varint()
-      known.worseSince = since == 0 ? nil : min(since, 1 << 56)
-      usual[pair] = known
+      baseline.worseSince = since == 0 ? nil : min(since, 1 << 56)
+      usual[pair] = baseline
     }
     guard reader.remaining > 0 else { return }
     for _ in 0..<(try reader.count(max: InspectionLimits.breakdownRowsMax)) {

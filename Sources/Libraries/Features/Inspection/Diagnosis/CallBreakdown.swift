@@ -20,6 +20,7 @@ public struct CallBreakdown: Hashable, Sendable, Codable {
   }
 
   public internal(set) var rows: [Row] = []
+  /// The baseline of each caller and service.
   var usual: [CallPair: CallBaseline] = [:]
   /// Since when some call of a pair has always been waiting long for an answer, in milliseconds since 1970.
   var waitingSince: [CallPair: UInt64] = [:]

@@ -27,16 +27,19 @@ struct CallChains {
     }
   }
 
+  /// Sets the `cause` of one finding, or else its `suspects`, from among the findings of the services that it calls.
   private mutating func relate(_ index: Int, to dependencies: [Int]) {
     let finding: CallFinding = findings[index]
     let harmless = Set(dependencies.filter { wasHarmless(findings[$0], to: finding) })
     for other in harmless where findings[other].callers == [finding.service] { findings[other].wasHarmless = true }
     let ruledOut: Set<Int> = harmless.union(dependencies.filter { !mayExplain(findings[$0], finding) })
+    /// Whether a finding may be the cause: it is not ruled out, and naming it would not close a cycle of causes.
     func isOpen(_ other: Int) -> Bool { !ruledOut.contains(other) && findings.root(of: other) != index }
     let possible: [Int] = dependencies.filter(isOpen)
     // A gateway's requests are the very calls that it makes.
     if finding.service.kind == .gateway {
-      return findings[index].cause = possible.max { findings[$0].tally.failures < findings[$1].tally.failures }
+      findings[index].cause = possible.max { findings[$0].tally.failures < findings[$1].tally.failures }
+      return
     }
     let trails: [FailedRequests.Trail] = finding.trails
     let votesByCause: [Int: [Int]] = Dictionary(grouping: trails.compactMap { cause(of: $0, among: isOpen) }, by: \.self)
@@ -44,8 +47,11 @@ struct CallChains {
     if let (cause, votes) = votesByCause.max(by: { ($0.value.count, $1.key) < ($1.value.count, $0.key) }),
       2 * votes.count >= trails.count
     {
-      return findings[index].cause = cause
+      findings[index].cause = cause
+      return
     }
+    // If most trails show the calls that they caused, a dependency that is in none of them is cleared.
+    // Trails never show TCP calls.
     let hasTrees: Bool = 2 * trails.count { !$0.children.isEmpty } > trails.count
     findings[index].suspects = possible.filter { other in
       let isInTrees: Bool = trails.contains { $0.children.contains(where: findings[other].includes) }
@@ -65,6 +71,7 @@ struct CallChains {
 
   /// The number of a dependency's bad calls that came from the replicas which `finding` is about.
   private func badCalls(of dependency: CallFinding, from finding: CallFinding, in periods: Range<Int>) -> UInt64 {
+    // An empty node name means that the node is unknown, and so matches any node.
     let nodes = Set(finding.badRows.map(\.source.toNode))
     return dependency.badCalls(in: periods) { row in
       let isFromThere: Bool = nodes.contains("") || row.source.fromNode.isEmpty || nodes.contains(row.source.fromNode)
@@ -81,19 +88,27 @@ struct CallChains {
   }
 
   /// Whether the dependency was in the same state while its caller still worked.
+  ///
+  /// Waiting calls are judged by when they began. Otherwise, the caller must now fail clearly more often for each bad call to
+  /// the dependency than it did in the periods before its finding.
   private func wasHarmless(_ dependency: CallFinding, to finding: CallFinding) -> Bool {
     if dependency.result.isWaiting {
       return onsets.start(of: dependency) + 2 * CallSeriesSteps.milliseconds <= onsets.start(of: finding)
     }
-    let cut: Int = finding.periods.count
+    let firstEarlierPeriod: Int = finding.periods.count
     let end: Int = CallBreakdown.Row.periodCount
-    let hasChangedWithIt: Bool = dependency.periods.count <= cut && dependency.periods.count < CallBreakdown.Row.minute
-    guard cut < end, !hasChangedWithIt else { return false }
-    func tally(own: UInt64, ofDependency: UInt64) -> Tally { Tally(requests: own &+ ofDependency, failures: own) }
-    let now: Tally = tally(own: finding.tally.failures, ofDependency: badCalls(of: dependency, from: finding, in: 0..<cut))
+    let hasChangedWithIt: Bool =
+      dependency.periods.count <= firstEarlierPeriod && dependency.periods.count < CallBreakdown.Row.minute
+    guard firstEarlierPeriod < end, !hasChangedWithIt else { return false }
+    func tally(ofCaller: UInt64, ofDependency: UInt64) -> Tally {
+      Tally(requests: ofCaller &+ ofDependency, failures: ofCaller)
+    }
+    let now: Tally = tally(
+      ofCaller: finding.tally.failures, ofDependency: badCalls(of: dependency, from: finding, in: 0..<firstEarlierPeriod))
     // A caller fails a little later than its dependency, so its earlier calls reach one period further.
     let earlier: Tally = tally(
-      own: finding.rows.tally((cut - 1)..<end).failures, ofDependency: badCalls(of: dependency, from: finding, in: cut..<end))
+      ofCaller: finding.rows.tally((firstEarlierPeriod - 1)..<end).failures,
+      ofDependency: badCalls(of: dependency, from: finding, in: firstEarlierPeriod..<end))
     return now.isFarAbove(earlier) && now.evidence(beside: earlier) >= Tally.weakEvidence
   }
 }

@@ -33,6 +33,8 @@ public struct CallDetails: Sendable {
 
   // MARK: Counting
 
+  /// Counts calls in the current step, and feeds their baseline. Calls that still wait are kept apart, in `waiting`.
+  ///
   /// - Parameter start: when the earliest of these calls began, in milliseconds since 1970.
   public mutating func add(_ source: CallSource, _ result: CallResult, _ durations: DurationCounts, start: UInt64) {
     if source.caller.kind == .gateway, result.kind == .request, !source.isAtGateway, !source.isReceived {
@@ -43,6 +45,7 @@ public struct CallDetails: Sendable {
         entrance, result.answer == .failure ? CallResult(.request, status: 200) : result, DurationCounts([durations.total]),
         start: start)
     }
+    // A TCP result with status 200 also counts as an answered round trip.
     if result.isOpaque, result.kind != .roundTrip, result.status == 200 {
       add(source, CallResult(.roundTrip, status: 200), durations, start: start)
     }
@@ -55,6 +58,7 @@ public struct CallDetails: Sendable {
       return waiting[name, default: DurationCounts()].add(durations)
     }
     if counts.count >= InspectionLimits.factRowsMax, counts[name] == nil {
+      // The table is full: keep only the caller and the service, in up to as many rows again.
       name.source = source.withoutWay
       guard counts.count < 2 * InspectionLimits.factRowsMax || counts[name] != nil else { return }
     }
@@ -114,6 +118,8 @@ public struct CallDetails: Sendable {
 
   public var suspects: Suspects { Suspects(failing: failed.keys.map(\.id), odd: odd.keys.map(\.id)) }
 
+  /// The rows that this node reports to the one that diagnoses, for as many services as fit.
+  ///
   /// - Parameters:
   ///   - services: the ids of the services to break down. The calls to all other services are summed for each pair of nodes.
   ///   - nodeCount: the number of nodes that are asked. They share the limit on rows.
@@ -125,7 +131,8 @@ public struct CallDetails: Sendable {
       var name = counted
       // Also keep the round-trip samples of the TCP services that a suspect service calls.
       let isSample = name.result.kind == .roundTrip
-      if ranks[name.source.called] == nil, !isSample || ranks[name.source.caller] == nil {
+      let keepsDetails: Bool = ranks[name.source.called] != nil || (isSample && ranks[name.source.caller] != nil)
+      if !keepsDetails {
         guard !isSample, !name.source.isReceived, !name.source.toNode.isEmpty else { return }
         name.source = name.source.onlyNodes
       }
@@ -141,10 +148,10 @@ public struct CallDetails: Sendable {
     let byService = Dictionary(grouping: rows.values) { ranks[$0.source.called] ?? .max }
     // Include each service whole or not at all, since partial rows would give wrong shares.
     for (_, all) in byService.sorted(by: { $0.key < $1.key }) {
-      let told = all.count <= room ? all : Self.withoutWays(all)
-      guard told.count <= room else { continue }
-      room -= told.count
-      breakdown.rows += told
+      let reported = all.count <= room ? all : Self.withoutWays(all)
+      guard reported.count <= room else { continue }
+      room -= reported.count
+      breakdown.rows += reported
     }
     for row in breakdown.rows where !row.source.isReceived {
       breakdown.usual[row.source.pair] = learners[row.source.pair]?.usual
@@ -153,6 +160,7 @@ public struct CallDetails: Sendable {
     return breakdown
   }
 
+  /// Merges the rows by caller, service and result, dropping their nodes, replicas, versions, routes and paths.
   private static func withoutWays(_ rows: [CallBreakdown.Row]) -> [CallBreakdown.Row] {
     Dictionary(grouping: rows) { Name(source: $0.source.withoutWay, result: $0.result) }.map { name, parts in
       parts.reduce(into: CallBreakdown.Row(source: name.source, result: name.result)) { sum, part in

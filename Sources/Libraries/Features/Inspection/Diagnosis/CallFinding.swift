@@ -54,11 +54,11 @@ struct CallFinding: Sendable {
     let results = Dictionary(grouping: badRows, by: \.result).mapValues { $0.tally(periods).failures }
     result = results.max { ($0.value, $0.key.packed) < ($1.value, $1.key.packed) }?.key ?? badRows[0].result
     service = badRows[0].source.called
-    elsewhere = all.filter { place?.contains($0.source) == false && place?.dimension.value(of: $0.source) != "" }.tally(periods)
-    let others = all.filter {
-      place?.contains($0.source) == false && !$0.source.replica.isEmpty && $0.tally(periods).requests > 0
-    }
-    hasSubstitutes = Set(badRows.map(\.source.route)).isSubset(of: others.map(\.source.route))
+    let outsideScope: [JudgedRow] = all.filter { place?.contains($0.source) == false }
+    // A call with an empty value in the scope's dimension may lie on either side, and is left out.
+    elsewhere = outsideScope.filter { place?.dimension.value(of: $0.source) != "" }.tally(periods)
+    let atOtherReplicas: [JudgedRow] = outsideScope.filter { !$0.source.replica.isEmpty && $0.tally(periods).requests > 0 }
+    hasSubstitutes = Set(badRows.map(\.source.route)).isSubset(of: atOtherReplicas.map(\.source.route))
     isOfNetwork = symptom == .networkFailure
     self.symptom = symptom
     self.place = place
@@ -84,6 +84,7 @@ struct CallFinding: Sendable {
   /// The number of calls affected in the last minute, by which findings are sorted.
   var weight: UInt64 { badCalls(in: 0..<CallBreakdown.Row.minute) { $0.result.kind != .retriedAttempt } }
 
+  /// Whether the finding is about connections rather than HTTP requests.
   var isOpaque: Bool { rows.allSatisfy { $0.result.kind != .request && $0.result.kind != .waiting } || result.isOpaque }
 
   /// Whether TCP failures have stopped. A failover ends all sessions at once, and their replacements stay open, so there are too

@@ -44,22 +44,27 @@ struct Diagnosis: Sendable {
   /// Merges a service's findings, since one fault often causes hangs, cancellations and circuit breaker overflow at once.
   private mutating func foldWithinServices() {
     let joined = Set(shared.flatMap(\.findings))
+    /// The higher the rank, the better a finding serves as the cause of the service's other findings.
     func rank(_ index: Int) -> (Int, Int, HealthLevel, UInt64) {
       let finding = findings[index]
       let isExplained = joined.contains(index) || !finding.isOwnFault
       let overflowLast = finding.result.reason == .overflow ? 0 : 1
       return (overflowLast, isExplained ? 1 : 0, finding.level, finding.tally.failures)
     }
-    let told = findings.indices.filter { findings[$0].symptom != .refusal }
-    for own in Dictionary(grouping: told, by: { findings[$0].service }).values {
-      for index in own where findings[index].cause == nil && !joined.contains(index) {
+    let withoutRefusals = findings.indices.filter { findings[$0].symptom != .refusal }
+    for ofOneService in Dictionary(grouping: withoutRefusals, by: { findings[$0].service }).values {
+      for index in ofOneService where findings[index].cause == nil && !joined.contains(index) {
         let finding = findings[index]
-        let causes = own.filter { other in
+        // A finding about time follows from one with another symptom in the same scope that ranks at least as high.
+        let causes = ofOneService.filter { other in
           let isTogether = findings[other].badCalls { finding.place?.contains($0.source) ?? true } > 0
           let overflowsFromDelay = finding.result.reason == .overflow && findings[other].milliseconds != nil
           let isOfTime = overflowsFromDelay || finding.milliseconds != nil
-          return findings[other].symptom != finding.symptom && isTogether && isOfTime && rank(other) >= rank(index)
-            && findings.root(of: other) != index
+          guard findings[other].symptom != finding.symptom, isTogether, isOfTime, rank(other) >= rank(index) else {
+            return false
+          }
+          let wouldCloseCycle: Bool = findings.root(of: other) == index
+          return !wouldCloseCycle
         }
         findings[index].cause = causes.max { rank($0) < rank($1) }
       }
@@ -130,13 +135,15 @@ struct Diagnosis: Sendable {
       ?? ""
   }
 
+  /// Whether one node or link, whose calls are `calls`, explains all findings of the group.
   private func isShared(by group: [CallFinding], among calls: [CallBreakdown.Row]) -> Bool {
-    // Blame a node or link only if some affected service works elsewhere.
     let independent = group.filter { $0.isOwnFault || $0.place != nil }
-    guard Set(independent.map(\.service)).count > 1, group.contains(where: \.isOwnFault),
-      group.contains(where: { ![nil, .route, .path].contains($0.place?.dimension) }),
-      Set(group.map(\.result.reason)).count == 1, Set(group.map(\.result.status)).count == 1
-    else { return false }
+    guard Set(independent.map(\.service)).count > 1, group.contains(where: \.isOwnFault) else { return false }
+    // Blame a node or link only if some affected service works elsewhere.
+    let worksElsewhere: Bool = group.contains { ![nil, .route, .path].contains($0.place?.dimension) }
+    let failsAlike: Bool = Set(group.map(\.result.reason)).count == 1 && Set(group.map(\.result.status)).count == 1
+    guard worksElsewhere, failsAlike else { return false }
+    // The other calls there must not do notably better, or the fault is not the node's or link's.
     let concerned = Set(group.flatMap(\.rows).map(\.source))
     let spared = calls.filter { !concerned.contains($0.source) }.map {
       JudgedRow($0, group[0].symptom, badAbove: group[0].symptom.bound(for: $0.result, nil))

@@ -55,19 +55,20 @@ extension FaultScope {
     for call in calls where call.tally != Tally() {
       tallies[dimension.value(of: call.source), default: Tally()].add(call.tally)
     }
+    // Calls whose value is unknown belong to neither group.
     tallies[""] = nil
     // The values with the highest failure rate come first.
     let sorted = tallies.sorted { a, b in a.value.share != b.value.share ? a.value.share > b.value.share : a.key < b.key }
     let all = tallies.values.reduce(into: Tally()) { $0.add($1) }
     var inside = Tally()
-    var choices = 0.0
+    var logOfPossibleSplits = 0.0
     var best: (count: Int, inside: Tally, score: Double)?
     for (index, (value, tally)) in sorted.dropLast().enumerated() {
       guard tally.failures > 0, value != FailingPaths.others else { break }
       inside.add(tally)
-      choices += Tally.logarithm(Double(sorted.count - index)) - Tally.logarithm(Double(index + 1))
+      logOfPossibleSplits += Tally.logarithm(Double(sorted.count - index)) - Tally.logarithm(Double(index + 1))
       let outside = Tally(requests: all.requests - inside.requests, failures: all.failures - inside.failures)
-      let score = inside.evidence(beside: outside) - choices
+      let score = inside.evidence(beside: outside) - logOfPossibleSplits
       if inside.share >= contrast * outside.share, score > (best?.score ?? 0) { best = (index + 1, inside, score) }
     }
     return best.map { count, inside, score in

@@ -48,8 +48,8 @@ struct FindingText {
     guard place.dimension == .replica else {
       return ", and \(others.failures == 0 ? "none" : "\(others.failures)") of the other \(others.requests)"
     }
-    let numbers = ["one", "two", "three", "four", "five", "six", "seven", "eight", "nine"]
-    let count = numbers.dropFirst(place.otherCount - 1).first ?? "\(place.otherCount)"
+    let numberWords = ["one", "two", "three", "four", "five", "six", "seven", "eight", "nine"]
+    let count = numberWords.dropFirst(place.otherCount - 1).first ?? "\(place.otherCount)"
     return ", the other \(count) \(others.failures == 0 ? "none" : others.failedText)"
   }
 
@@ -101,6 +101,7 @@ struct FindingText {
       last.allSatisfy({ $0.target == end.target && $0.targetNode == end.targetNode })
     else { return "" }
     if end.serviceID == finding.service.id {
+      // Within the service itself, the requests may have met at one replica by chance: one in `replicas` for each of them.
       let replicas: Int = Set(finding.rows.map { FaultScope.Dimension.replica.value(of: $0.source) }).subtracting([""]).count
       let evidence: Double = Double(last.count) * Tally.logarithm(Double(max(1, replicas)))
       guard evidence >= Tally.weakEvidence else { return "" }
@@ -135,6 +136,7 @@ struct FindingText {
     let service = finding.service
     let shortName = service.namespace == "default" ? service.name : service.id
     let operand = service.kind == .service ? shortName : ""
+    // Nodes keep failed requests for `explain`. Any other calls have to be watched with `tap`.
     let isKept = !finding.symptom.isSlowness && !finding.isOpaque && finding.noticed > 0 && finding.result.answer != .redirect
     let command = if isKept { "explain --latest" } else if operand.isEmpty { "tap" } else { "tap --service" }
     return "to see such calls: mesh-node \(command)\(operand.isEmpty ? "" : " \(operand)")"

@@ -12,7 +12,8 @@ struct ServiceDiagnosis: Sendable {
   private let received: [CallBreakdown.Row]
   private let breakdown: CallBreakdown
   private let circumstances: CallCircumstances
-  private var inner: Set<CallParty> { circumstances.inner }
+  /// The services that have callers themselves, and so may pass the requests of strangers on.
+  private var innerServices: Set<CallParty> { circumstances.inner }
 
   init(_ rows: [CallBreakdown.Row], of breakdown: CallBreakdown, _ circumstances: CallCircumstances) {
     self.circumstances = circumstances
@@ -29,15 +30,21 @@ struct ServiceDiagnosis: Sendable {
     }
   }
 
-  private func findings(of symptom: Symptom) -> [CallFinding] {
-    var known: [CallPair: [CallResult: Double?]] = [:]
-    let bounds = sent.map { row -> Double? in
+  /// The `Symptom.bound` of each row of `sent`. It is computed once for each pair and result.
+  private func durationBounds(for symptom: Symptom) -> [Double?] {
+    var cache: [CallPair: [CallResult: Double?]] = [:]
+    return sent.map { row -> Double? in
       let pair = row.source.pair
-      if let bound = known[pair, default: [:]][row.result] { return bound }
+      if let bound = cache[pair, default: [:]][row.result] { return bound }
       let bound = symptom.bound(for: row.result, breakdown.usual[pair])
-      known[pair, default: [:]][row.result] = .some(bound)
+      cache[pair, default: [:]][row.result] = .some(bound)
       return bound
     }
+  }
+
+  /// Finds the scope that best explains the symptom, sets its calls aside, and repeats that with the remaining calls.
+  private func findings(of symptom: Symptom) -> [CallFinding] {
+    let bounds: [Double?] = durationBounds(for: symptom)
     let isSeen = zip(sent, bounds).contains { row, bound in
       bound.map { bound in row.periods.contains { $0.count(above: bound) > 0 } } == true
     }
@@ -58,6 +65,7 @@ struct ServiceDiagnosis: Sendable {
     return found
   }
 
+  /// Completes a finding with its baseline, its impact and whether the network is to blame. Nil if the calls are no fault.
   private func confirmed(_ suspected: CallFinding, among all: [JudgedRow]) -> CallFinding? {
     var finding = suspected
     if let regression = finding.symptom.regression {
@@ -101,15 +109,16 @@ struct ServiceDiagnosis: Sendable {
     let isFrequent = finding.tally.share >= HealthRules.rejectedShareMax
     if finding.result.answer == .failure { return isFrequent ? .loss : .degraded }
     guard finding.usual != nil else { return .degraded }
-    let mayBeScan = finding.callers.allSatisfy { $0.kind != .service || inner.contains($0) }
-    if mayBeScan, finding.place?.dimension.isOfServers != true, !hasLostPaths(finding),
+    let mayBeScan = finding.callers.allSatisfy { $0.kind != .service || innerServices.contains($0) }
+    let isConfinedToServers: Bool = finding.place?.dimension.isOfServers == true
+    if mayBeScan, !isConfinedToServers, !hasLostPaths(finding),
       !hasDisplacedSuccesses(finding, among: all)
     {
       let hasBegunWithChange: Bool = circumstances.onsets.change(before: finding) != nil
       return finding.result.status == 429 || hasBegunWithChange ? .degraded : .unproven
     }
     guard isFrequent else { return .degraded }
-    return finding.service.kind != .gateway && finding.callers.isSubset(of: inner) ? .innerLoss : .loss
+    return finding.service.kind != .gateway && finding.callers.isSubset(of: innerServices) ? .innerLoss : .loss
   }
 
   /// The summed baselines of the callers whose calls have become worse; nil if there are none.
@@ -155,13 +164,17 @@ struct ServiceDiagnosis: Sendable {
     let tally = rows.tally(periods)
     let successes = Double(rows.filter { $0.result.answer == .success }.tally(periods).requests)
     guard usual.answers.successes > 0 else { return successes == 0 && tally.failures >= HealthRules.requestsMin }
-    let unfinished = periods.contains(0) ? Double(CallBreakdown.Row.minute) * CallSeriesSteps.seconds - breakdown.seconds : 0
-    let seconds = Double(periods.count) * CallSeriesSteps.seconds - unfinished
-    let expected = Double(usual.successesAnHour) * seconds / 3600
-    let added = Double(tally.requests) - successes - (usual.callsASecond * seconds - expected)
-    let lost = expected - successes
-    let least = max(expected * max(HealthRules.lostShareMin, tally.share * 0.75), 3 * expected.squareRoot())
-    return lost > least && added > lost / 4
+    let secondsLeftInStep =
+      periods.contains(0) ? Double(CallBreakdown.Row.minute) * CallSeriesSteps.seconds - breakdown.seconds : 0
+    let seconds = Double(periods.count) * CallSeriesSteps.seconds - secondsLeftInStep
+    let expectedSuccesses = Double(usual.successesAnHour) * seconds / 3600
+    let expectedRejections = usual.callsASecond * seconds - expectedSuccesses
+    let addedRejections = Double(tally.requests) - successes - expectedRejections
+    let lostSuccesses = expectedSuccesses - successes
+    // The loss must be in proportion to the bad calls, and beyond three standard deviations of the expected count.
+    let lostShareMin: Double = max(HealthRules.lostShareMin, tally.share * 0.75)
+    let significantLoss: Double = max(expectedSuccesses * lostShareMin, 3 * expectedSuccesses.squareRoot())
+    return lostSuccesses > significantLoss && addedRejections > lostSuccesses / 4
   }
 
   /// Whether the service or replica has no successful calls at all. One that has never worked has no baseline to compare with.
@@ -176,8 +189,8 @@ struct ServiceDiagnosis: Sendable {
     }
     let earlier = (Int(Self.patienceSeconds / CallSeriesSteps.seconds) + 1)..<CallBreakdown.Row.periodCount
     // Constant 404s may be normal, as for a denylist lookup, and so may an idle stream.
-    return [0, 429].contains(finding.result.status) && finding.result.kind == .request
-      && finding.tally.failures >= HealthRules.requestsMin
+    let isCancelledOrLimited: Bool = [0, 429].contains(finding.result.status) && finding.result.kind == .request
+    return isCancelledOrLimited && finding.tally.failures >= HealthRules.requestsMin
       && finding.rows.tally(earlier).failures > 0
   }
 
@@ -187,17 +200,20 @@ struct ServiceDiagnosis: Sendable {
     let idle = finding.result.isOpaque ? waits.count(above: HealthRules.idleConnectionMilliseconds) : 0
     let overdue = waits.count(above: Double(CallOutcome.unansweredAfterSeconds) * 1000) - idle
     let answers = finding.rows.filter { [.request, .roundTrip].contains($0.result.kind) && $0.result.status != 0 }
-    return (overdue >= HealthRules.failuresMin || finding.isLasting) && answers.tally(CallBreakdown.Row.latest).requests == 0
-      && finding.badRows.allSatisfy {
-        breakdown.usual[$0.source.pair].map { $0.answers.successes > 0 && !$0.hasLongPolls } == true
-      }
+    let leavesCallersWaiting: Bool = overdue >= HealthRules.failuresMin || finding.isLasting
+    guard leavesCallersWaiting, answers.tally(CallBreakdown.Row.latest).requests == 0 else { return false }
+    return finding.badRows.allSatisfy { row in
+      guard let baseline = breakdown.usual[row.source.pair] else { return false }
+      return baseline.answers.successes > 0 && !baseline.hasLongPolls
+    }
   }
 
   /// Whether the slow calls all went to or from a node that is hard to reach. Nothing is then known against their servers.
   private func isLateAtUnheardNode(_ finding: CallFinding) -> Bool {
     finding.milliseconds != nil
       && finding.badRows.allSatisfy { row in
-        row.source.link.map { !circumstances.unheard.isDisjoint(with: [$0.from, $0.to]) } ?? false
+        guard let link = row.source.link else { return false }
+        return circumstances.unheard.contains(link.from) || circumstances.unheard.contains(link.to)
       }
   }
 

@@ -27,25 +27,30 @@ enum Symptom: Hashable, Sendable {
 
   /// The milliseconds above which a call of the row is bad: 0 if each is, and nil if none is.
   func bound(for result: CallResult, _ usual: CallBaseline?) -> Double? {
+    let everyCall: Double = 0
     let isRefusal = result.cause == .refusedByMesh
     let isWaiting = result.kind == .waiting
     let failure = isRefusal || isWaiting ? nil : result.outcome.failure
     switch self {
-    case .failure: return failure?.isOfNetwork == false && failure != .noEndpoint ? 0 : nil
-    case .noEndpoint: return failure == .noEndpoint ? 0 : nil
-    case .networkFailure: return failure?.isOfNetwork == true ? 0 : nil
-    case .refusal: return isRefusal ? 0 : nil
+    case .failure: return failure?.isOfNetwork == false && failure != .noEndpoint ? everyCall : nil
+    case .noEndpoint: return failure == .noEndpoint ? everyCall : nil
+    case .networkFailure: return failure?.isOfNetwork == true ? everyCall : nil
+    case .refusal: return isRefusal ? everyCall : nil
     case .silence:
       guard result.isOpaque else { return isWaiting ? Double(CallOutcome.unansweredAfterSeconds * 1000) : nil }
       guard let usual, usual.hasAnswered else { return nil }
       if result.outcome == .abandoned {
-        return Double(usual.answers.failures) < Regression.tolerance * Double(usual.answers.total) ? 0 : nil
+        let usuallySucceeds: Bool = Double(usual.answers.failures) < Regression.tolerance * Double(usual.answers.total)
+        return usuallySucceeds ? everyCall : nil
       }
       return result.isWaiting ? usual.tailMilliseconds : nil
     case .lostSuccesses:
-      return result.answer != .success && failure == nil && !isRefusal && !isWaiting && !result.isOpaque ? 0 : nil
+      let hasOtherSymptom: Bool = failure != nil || isRefusal || isWaiting
+      return result.answer != .success && !hasOtherSymptom && !result.isOpaque ? everyCall : nil
     case .slowTail, .slowMajority:
-      guard let usual, !result.isOpaque, isWaiting ? !usual.hasLongPolls : result.answer != .failure else { return nil }
+      guard let usual, !result.isOpaque else { return nil }
+      let isDurationMeaningful: Bool = isWaiting ? !usual.hasLongPolls : result.answer != .failure
+      guard isDurationMeaningful else { return nil }
       if self == .slowTail { return usual.tailMilliseconds }
       let isShort: Bool = usual.answers.total < CallBaseline.enoughCalls
       let least: Double = isShort ? HealthRules.busyHostMilliseconds : HealthRules.quickMilliseconds
@@ -102,6 +107,7 @@ extension [JudgedRow] {
     let isRare = recent.failures < HealthRules.failuresMin || isFewAndFading
     let oldest = tallies.lastIndex { $0.failures > 0 } ?? 0
     var end = Swift.max(CallBreakdown.Row.latest.count, Swift.min(oldest + 1, isRare ? tallies.count : minute))
+    // Cut off the older periods where the rate changes most clearly, until no notable change remains.
     while true {
       let cuts = (CallBreakdown.Row.latest.count..<end).map { cut -> (at: Int, evidence: Double) in
         let newer = sum(0..<cut)

@@ -60,7 +60,7 @@ final class HostEntrance {
       || names.contains { $0.hasPrefix("*.") && host.hasSuffix($0.dropFirst()) }
   }
 
-  /// Nil where no route takes the request.
+  /// How the gateway handles a request: its route, its destinations, and the guards that it passes. Nil if no route takes it.
   func page(_ probe: Probe) -> Page? {
     work += 1
     guard let (index, content) = virtualHost, head.setTarget(path: probe.path, query: nil) else { return nil }
@@ -85,16 +85,18 @@ final class HostEntrance {
     page.targets = route.destinations.map { $0.clusterName + path }
     page.isServed = route.refusalStatus == nil && login != GatewayLogins.conflicting
     if case .redirect = route.action { page.isServed = false }
-    let required = login.flatMap { $0 == GatewayLogins.conflicting ? nil : listener.access.logins?[$0] }
-    let opening = route.origin.flatMap { listener.access.logins?.policy(on: $0) }.flatMap { listener.access.logins?[$0] }
-    page.login = (required ?? opening).map { "SecurityPolicy \($0.policy)" }
-    if let required, let name = page.login { page.guards.append(PageGuard(.login(required), of: name)) }
+    let requiredLogin = login.flatMap { $0 == GatewayLogins.conflicting ? nil : listener.access.logins?[$0] }
+    // A policy on the route is named even if it requires no login, because it then exempts the route from one.
+    let policyOnRoute = route.origin.flatMap { listener.access.logins?.policy(on: $0) }.flatMap { listener.access.logins?[$0] }
+    page.login = (requiredLogin ?? policyOnRoute).map { "SecurityPolicy \($0.policy)" }
+    if let requiredLogin, let name = page.login { page.guards.append(PageGuard(.login(requiredLogin), of: name)) }
     page.allowRules = policies(of: owner).allowRules
+    // A list of users guards the page only behind an identity provider's login, or behind a login that is broken.
     let rules = policies(of: owner).guards.filter { found in
       guard case .denial(let rule) = found.check, rule.isListOfUsers else { return true }
-      return required?.oidc != nil || required?.problem != nil
+      return requiredLogin?.oidc != nil || requiredLogin?.problem != nil
     }
-    if required == nil, Self.demandClaims(rules) { page.isServed = false }
+    if requiredLogin == nil, Self.demandClaims(rules) { page.isServed = false }
     page.guards += ofListener + rules + filters(on: names, passing: page.gateways)
     page.guards += Self.checks(of: route).map { [name = page.route] in PageGuard($0, of: name) }
     if let policy = listener.responses?.policy(on: route.origin, of: owner, host: Self.sample(of: host), after: nil) {
@@ -126,8 +128,9 @@ final class HostEntrance {
     for found in guards {
       if case .token = found.check { return false }
       guard case .denial(let rule) = found.check, !rule.matchesEverything else { continue }
-      let rest = rule.given { if case .claim = $0.attribute { $0.any.isEmpty } else { nil } }
-      demands = demands || rest?.matchesEverything == true
+      // Without a token, a test of a claim holds only if it asks for no value.
+      let withoutToken = rule.given { if case .claim = $0.attribute { $0.any.isEmpty } else { nil } }
+      demands = demands || withoutToken?.matchesEverything == true
     }
     return demands
   }
@@ -168,27 +171,28 @@ final class HostEntrance {
     }
   }
 
+  /// The authorization and token rules that can apply at this host and port, cached by the index of the route's Gateway.
   private func policies(of owner: Int?) -> Policies {
     if let known = policiesByOwner[owner] { return known }
     let access =
       listener.accessByGateway.isEmpty ? listener.access : owner.map { listener.accessByGateway[$0] } ?? listener.access
-    func here(_ rules: AuthorizationRules?) -> [AuthorizationRule] {
+    func applicable(_ rules: AuthorizationRules?) -> [AuthorizationRule] {
       work += rules?.rules.count ?? 0
       return rules?.rules.compactMap { $0.given(outcome) } ?? []
     }
     func name(_ origin: AuthorizationRule.Origin?, _ kind: String = "AuthorizationPolicy") -> String {
       origin.map { "\(kind) \($0.namespace)/\($0.policy)" } ?? "an ALLOW policy"
     }
-    var found = here(access.requests.deny).map { PageGuard(.denial($0), of: name($0.origin)) }
+    var found = applicable(access.requests.deny).map { PageGuard(.denial($0), of: name($0.origin)) }
     var allowRules: [AuthorizationRule] = []
     for list in [access.requests.allow].compactMap(\.self) + access.requests.allowAtServices {
-      let rules = here(list)
+      let rules = applicable(list)
       allowRules += rules
       if rules.contains(where: \.matchesEverything) { continue }
       found.append(PageGuard(.allowance(rules), of: name(rules.first?.origin ?? list.origins.first)))
     }
     for external in access.requests.external {
-      found += here(external.rules).map { PageGuard(.provider(external.provider, $0), of: name($0.origin)) }
+      found += applicable(external.rules).map { PageGuard(.provider(external.provider, $0), of: name($0.origin)) }
     }
     for rule in access.tokens {
       found.append(PageGuard(.token(issuer: rule.issuer), of: name(rule.origin, "RequestAuthentication")))

@@ -85,6 +85,7 @@ struct PageGuard: Hashable {
       return [login.oidc.map { "with an account at \($0.issuer)" }, passwords, login.apiKeys.map { _ in "with an API key" }]
         .compactMap(\.self)
     case .denial(let rule):
+      // A denial admits the values that its purely negative tests (`notValues` and the like) list.
       let exempt = (rule.sources.joined() + rule.conditions).filter(\.any.isEmpty).flatMap(\.none).map { "\($0)" }
       if rule.isListOfUsers, !exempt.isEmpty { return ["with the address or group \(Self.list(exempt))"] }
       return ["whom \(owner) admits" + (exempt.isEmpty ? "" : " (\(Self.list(exempt)))")]
@@ -108,14 +109,15 @@ extension PatchEffects {
 
 extension Login {
   fileprivate func admitsNoMore(than old: Login) -> Bool {
-    let isSame = policy == old.policy
-    if problem != nil || old.problem != nil { return isSame }
+    let isSamePolicy = policy == old.policy
+    if problem != nil || old.problem != nil { return isSamePolicy }
     // Within one policy, a user with a new password is the same user.
-    func isWithin<Value: Equatable>(_ new: [String: Value]?, _ known: [String: Value]?) -> Bool {
-      guard let known else { return true }
-      return new?.allSatisfy { name, value in isSame ? known[name] != nil : known[name] == value } ?? false
+    func isWithin<Value: Equatable>(_ newUsers: [String: Value]?, _ oldUsers: [String: Value]?) -> Bool {
+      guard let oldUsers else { return true }
+      return newUsers?.allSatisfy { name, value in isSamePolicy ? oldUsers[name] != nil : oldUsers[name] == value } ?? false
     }
-    return (old.oidc.map { $0.issuer == oidc?.issuer && $0.clientID == oidc?.clientID } ?? true)
+    let keepsProvider: Bool = old.oidc.map { $0.issuer == oidc?.issuer && $0.clientID == oidc?.clientID } ?? true
+    return keepsProvider
       && isWithin(passwords?.hashes, old.passwords?.hashes) && isWithin(apiKeys?.keys, old.apiKeys?.keys)
   }
 }

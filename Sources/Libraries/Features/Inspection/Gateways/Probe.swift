@@ -15,16 +15,19 @@ struct Probe: Hashable {
   /// - Parameter changed: if given, only the paths that one of these rules can match get a probe.
   static func all(for routes: [Route], after earlier: [Route] = [], below changed: [RouteMatch]? = nil, limit: Int) -> [Probe]?
   {
+    // An empty `RouteMatch` matches every request, and its literal start is `/`.
     let starts = Set((changed ?? [RouteMatch()]).map(\.literalStart))
     func mayOverlap(_ start: [UInt8]) -> Bool { starts.contains { $0.starts(with: start) || start.starts(with: $0) } }
     let matches = Set([earlier, routes].joined().flatMap(\.matches).filter { mayOverlap($0.literalStart) } + [RouteMatch()])
-    let ordered = Set(matches.flatMap(paths)).filter { path in starts.contains { path.starts(with: $0) } }.sorted {
+    let sortedPaths = Set(matches.flatMap(paths)).filter { path in starts.contains { path.starts(with: $0) } }.sorted {
       $0.lexicographicallyPrecedes($1)
     }
-    var probes = ordered.map { Probe(path: $0, condition: RouteMatch()) }
+    // Each path is probed without a condition, and again with the condition of every rule that lies at or above it.
+    var probes = sortedPaths.map { Probe(path: $0, condition: RouteMatch()) }
     for match in matches where match.condition != RouteMatch() {
       let start = match.literalStart
-      let below = ordered[ordered.partitionPoint { $0.lexicographicallyPrecedes(start) }...].prefix { $0.starts(with: start) }
+      let firstBelow: Int = sortedPaths.partitionPoint { $0.lexicographicallyPrecedes(start) }
+      let below = sortedPaths[firstBelow...].prefix { $0.starts(with: start) }
       probes += below.map { Probe(path: $0, condition: match.condition) }
       if probes.count > limit { return nil }
     }
@@ -53,6 +56,7 @@ struct Probe: Hashable {
     return [start, start + [ASCII.slash] + rest]
   }
 
+  /// A rewrite that publishes the application's paths below `inner` under the prefix `outer`.
   private struct Mount: Hashable {
     let outer: [UInt8]
     let inner: [UInt8]
@@ -87,6 +91,7 @@ extension RouteMatch {
     return start.first == ASCII.slash ? start : [ASCII.slash]
   }
 
+  /// The plain characters with which a regular expression begins; none if it has alternatives at its top level.
   private static func literalStart(of expression: String) -> [UInt8] {
     var depth = 0
     for character in expression {

@@ -54,25 +54,30 @@ public struct ReachComparer {
     for host in hosts where result.isComplete { compare(host) }
   }
 
+  /// Sends the same probe requests to the host before and after the change, and notes the pages that close or lose a guard.
   private mutating func compare(_ host: String) {
     let old = before.entrances(of: host)
     let new = after.entrances(of: host)
     addHolders(of: host, old, new)
     // Access controls without routes matter if the host moves to another Gateway, whose routes they would have covered.
     let unrouted = old.filter { $0.value.listener.gateways != new[$0.key]?.listener.gateways }.compactMapValues(\.unroutedPage)
-    let earlier = old.filter { key, entrance in
-      entrance.routes.isEmpty ? unrouted[key] != nil : entrance.routes.contains(where: counts)
+    let oldInUse = old.filter { key, entrance in
+      entrance.routes.isEmpty ? unrouted[key] != nil : entrance.routes.contains(where: isCompared)
     }
-    if earlier.isEmpty { return }
-    let oldRoutes = routes(at: earlier.values)
+    if oldInUse.isEmpty { return }
+    let newInUse = new.filter { oldInUse[$0.key] != nil || $0.value.routes.contains(where: isCompared) }
+    let oldRoutes = routes(at: oldInUse.values)
     let newRoutes = routes(at: new.values)
-    let changed = changedMatches(among: oldRoutes + newRoutes, earlier, new)
+    let changed = changedMatches(among: oldRoutes + newRoutes, oldInUse, new)
     guard
       let probes = Probe.all(
-        for: newRoutes, after: oldRoutes, below: changed, limit: Self.pagesMax / (earlier.count + new.count)),
-      let oldPages = pages(at: earlier, probes, orElse: unrouted),
-      let newPages = pages(at: new.filter { earlier[$0.key] != nil || $0.value.routes.contains(where: counts) }, probes)
-    else { return result.isComplete = false }
+        for: newRoutes, after: oldRoutes, below: changed, limit: Self.pagesMax / (oldInUse.count + new.count)),
+      let oldPages = pages(at: oldInUse, probes, orElse: unrouted),
+      let newPages = pages(at: newInUse, probes)
+    else {
+      result.isComplete = false
+      return
+    }
     let survey = Survey(host: host, old: old, new: new, probes: probes, oldPages: oldPages, newPages: newPages)
     addClosedPages(survey)
     addGains(survey)
@@ -82,9 +87,11 @@ public struct ReachComparer {
   private func changedMatches(among all: [Route], _ old: Entrances, _ new: Entrances) -> [RouteMatch]? {
     guard let changedRoutes else { return nil }
     func isChanged(_ route: Route) -> Bool { changedRoutes.contains(route.origin?.object ?? "") }
-    func others(_ entrance: HostEntrance?) -> [RouteOrigin?] { entrance?.routes.filter { !isChanged($0) }.map(\.origin) ?? [] }
+    func unchangedRoutes(_ entrance: HostEntrance?) -> [RouteOrigin?] {
+      entrance?.routes.filter { !isChanged($0) }.map(\.origin) ?? []
+    }
     guard old.allSatisfy({ $0.value.virtualHostName == new[$0.key]?.virtualHostName }) else { return nil }
-    guard Set(old.keys).union(new.keys).allSatisfy({ others(old[$0]) == others(new[$0]) }),
+    guard Set(old.keys).union(new.keys).allSatisfy({ unchangedRoutes(old[$0]) == unchangedRoutes(new[$0]) }),
       all.allSatisfy({ $0.rewrite?.uri == nil })
     else { return nil }
     return all.filter(isChanged).flatMap { $0.matches.isEmpty ? [RouteMatch()] : $0.matches }
@@ -97,6 +104,10 @@ public struct ReachComparer {
     }
   }
 
+  /// Notes the pages that more clients can reach after the change.
+  ///
+  /// Each new page is compared with its predecessors: the same request at this port or at one that the host has left, the plain
+  /// HTTP page that now redirects here, and any other path that used to lead to the same destination.
   private mutating func addGains(_ survey: Survey) {
     var ways: [RouteMatch: [String: [Way]]] = [:]
     for (place, index, page) in Self.listed(survey.oldPages) {
@@ -109,25 +120,26 @@ public struct ReachComparer {
     for (place, index, page) in Self.listed(survey.newPages) {
       guard let entrance = survey.new[place] else { continue }
       let probe = survey.probes[index]
-      var formers = (origins[place] ?? []).compactMap { survey.oldPages[$0]?[index] }
+      var predecessors = (origins[place] ?? []).compactMap { survey.oldPages[$0]?[index] }
       if entrance.listener.role.isTLS, survey.oldPages[place]?[index]?.route != page.route {
-        formers += Self.redirected(at: index, survey)
+        predecessors += Self.redirected(at: index, survey)
       }
-      for target in page.targets where !formers.contains(where: { $0.targets.contains(target) }) {
-        let known = (ways[probe.condition]?[target] ?? []).filter { $0.place == place || $0.page.domain == survey.host }
-        formers += Self.bypassed(known, by: page, at: probe)
+      for target in page.targets where !predecessors.contains(where: { $0.targets.contains(target) }) {
+        let earlierWays = (ways[probe.condition]?[target] ?? []).filter { $0.place == place || $0.page.domain == survey.host }
+        predecessors += Self.bypassed(earlierWays, by: page, at: probe)
       }
-      for former in formers {
-        let losses = page.losses(since: former)
+      for predecessor in predecessors {
+        let losses = page.losses(since: predecessor)
         if losses.isEmpty { continue }
-        var gain = GatewayComparison.Gain(host: survey.host, audience: page.audience, losses: losses, gateways: former.gateways)
+        var gain = GatewayComparison.Gain(
+          host: survey.host, audience: page.audience, losses: losses, gateways: predecessor.gateways)
         gain.login = page.login
         urls[gain, default: []].insert(entrance.url(probe.shownPath))
       }
     }
-    let gains = urls.map { found, own in
+    let gains = urls.map { found, urlsOfGain in
       var gain = found
-      gain.urls = own.sorted()
+      gain.urls = urlsOfGain.sorted()
       return gain
     }
     result.gains += gains.sorted { ($0.pages, $0.audience) < ($1.pages, $1.audience) }
@@ -151,8 +163,8 @@ public struct ReachComparer {
     }
   }
 
-  private func routes(at entrances: some Sequence<HostEntrance>) -> [Route] { entrances.flatMap(\.routes).filter(counts) }
-  private func counts(_ route: Route) -> Bool { !ignored.contains(route.origin?.namespace ?? "") }
+  private func routes(at entrances: some Sequence<HostEntrance>) -> [Route] { entrances.flatMap(\.routes).filter(isCompared) }
+  private func isCompared(_ route: Route) -> Bool { !ignored.contains(route.origin?.namespace ?? "") }
 
   /// Evaluates the probe requests at each listener. Returns nil if that exceeds the work limit.
   private mutating func pages(at entrances: Entrances, _ probes: [Probe], orElse unrouted: [Place: Page] = [:]) -> Pages? {
@@ -170,9 +182,10 @@ public struct ReachComparer {
   /// The ports from which the host has moved to this one. Their access controls must still apply here.
   private static func abandoned(for place: Place, _ old: Entrances, _ new: Entrances) -> [Place] {
     guard let listener = new[place]?.listener, listener.gateways != old[place]?.listener.gateways else { return [] }
-    return old.filter { other, former in
-      other != place && former.listener.role.isTLS == listener.role.isTLS
-        && (listener.role.isTLS ? former.listener.gateways != new[other]?.listener.gateways : new[other] == nil)
+    return old.filter { otherPlace, entrance in
+      guard otherPlace != place, entrance.listener.role.isTLS == listener.role.isTLS else { return false }
+      // The host has left a TLS port if the Gateways there have changed, and a plaintext port if it is no longer served there.
+      return listener.role.isTLS ? entrance.listener.gateways != new[otherPlace]?.listener.gateways : new[otherPlace] == nil
     }.map(\.key)
   }
 
@@ -191,16 +204,20 @@ public struct ReachComparer {
   public var resultAmongAllHosts: GatewayComparison {
     var whole = result
     whole.withdrawnRoutes = before.routes.subtracting(after.routes).sorted()
-    var open: [String: (host: String, shared: [PageGuard])] = [:]
+    // Find the services that another host protects with a guard that they lack at the compared hosts.
+    var firstPageByService: [String: (host: String, guards: [PageGuard])] = [:]
     for host in hosts {
-      for (service, page) in pages(of: host, leadingTo: nil) { open[service] = open[service] ?? (host, page.guards) }
+      for (service, page) in pages(of: host, leadingTo: nil) {
+        firstPageByService[service] = firstPageByService[service] ?? (host, page.guards)
+      }
     }
     var sentences: Set<String> = []
-    for other in after.hosts.subtracting(hosts) where !open.isEmpty {
-      for (service, page) in pages(of: other, leadingTo: Set(open.keys)) {
+    for other in after.hosts.subtracting(hosts) where !firstPageByService.isEmpty {
+      for (service, page) in pages(of: other, leadingTo: Set(firstPageByService.keys)) {
         // Skip a host that has its own access controls, since the difference is intentional.
-        guard let (host, shared) = open[service], shared.allSatisfy({ $0.conditions.isEmpty || page.guards.contains($0) }),
-          let lacking = page.guards.first(where: { !$0.conditions.isEmpty && !shared.contains($0) })
+        guard let (host, guardsHere) = firstPageByService[service],
+          guardsHere.allSatisfy({ $0.conditions.isEmpty || page.guards.contains($0) }),
+          let lacking = page.guards.first(where: { !$0.conditions.isEmpty && !guardsHere.contains($0) })
         else { continue }
         sentences.insert("\(lacking.owner) protects \(service.prefix { $0 != "." }) at \(other), but not at \(host)")
       }
@@ -209,9 +226,13 @@ public struct ReachComparer {
     return whole
   }
 
+  /// The host's pages after the change, on the routes to any of `services`, or on all routes if that is nil.
   private func pages(of host: String, leadingTo services: Set<String>?) -> [(service: String, page: Page)] {
     after.entrances(of: host).sorted { $0.key < $1.key }.flatMap { _, entrance -> [(service: String, page: Page)] in
-      let routes = routes(at: [entrance]).filter { services?.isDisjoint(with: $0.services) != true }
+      let routes = routes(at: [entrance]).filter { route in
+        guard let services else { return true }
+        return route.services.contains(where: services.contains)
+      }
       let probes = routes.isEmpty ? [] : Probe.all(for: routes, limit: Self.pagesMax) ?? []
       return probes.compactMap(entrance.page).flatMap { page in page.services.map { ($0, page) } }
     }

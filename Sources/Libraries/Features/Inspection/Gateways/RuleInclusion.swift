@@ -10,8 +10,10 @@ extension AuthorizationRule {
     func remaining(_ tests: [AttributeTest]) -> [AttributeTest]? {
       tests.contains { outcome($0) == false } ? nil : tests.filter { outcome($0) == nil }
     }
+    // Operations are alternatives. An empty list of them matches every call, and so does an operation without tests.
     let possible = operations.compactMap(remaining)
-    guard let conditions = remaining(conditions), possible.isEmpty == operations.isEmpty else { return nil }
+    let hasLostAllOperations: Bool = possible.isEmpty && !operations.isEmpty
+    guard let conditions = remaining(conditions), !hasLostAllOperations else { return nil }
     return AuthorizationRule(
       sources: sources, operations: possible.contains([]) ? [] : possible, conditions: conditions, origin: origin)
   }
@@ -21,6 +23,7 @@ extension AuthorizationRule {
     conditions.contains { $0.attribute == .requestPrincipal && $0.any == [.present] && !$0.none.isEmpty }
   }
 
+  /// The rule with `prefix` put before its `paths` or, if `onlyExceptions`, before its `notPaths` instead.
   func mounted(at prefix: [UInt8], onlyExceptions: Bool = false) -> AuthorizationRule {
     func mounted(_ value: ValueMatch) -> ValueMatch {
       switch value {

@@ -59,9 +59,12 @@ public struct CallFlow: Sendable {
   /// Rows made from the totals, for when no breakdown is available.
   func rows(of source: CallSource) -> [CallBreakdown.Row] {
     guard let fault else { return [] }
-    let sums = [CallNumbers(), latest, minute, CallNumbers(requests: requests, failures: failures)]
-    return zip([0, CallSeriesSteps.minute, CallBreakdown.Row.minute], zip(sums, sums.dropFirst())).flatMap { period, sums in
-      let (part, whole) = sums
+    // Each total includes the one before it, so the difference between two neighbours belongs to one period: the latest
+    // seconds, the rest of the minute, or the rest of the 15 minutes.
+    let totals = [CallNumbers(), latest, minute, CallNumbers(requests: requests, failures: failures)]
+    let periods: [Int] = [0, CallSeriesSteps.minute, CallBreakdown.Row.minute]
+    return zip(periods, zip(totals, totals.dropFirst())).flatMap { period, neighbours in
+      let (part, whole) = neighbours
       let rest = CallNumbers(
         requests: whole.requests - min(whole.requests, part.requests),
         failures: whole.failures - min(whole.failures, part.failures))

@@ -20,12 +20,12 @@ struct CallProblems {
     self.facts = facts
     var breakdown = facts.breakdown
     // Nodes of earlier versions report only totals, as does a node that has exceeded its limits.
-    let told = Set(
+    let pairsWithDetails = Set(
       breakdown.rows.filter { !$0.source.isReceived && ($0.result.answer == .failure || $0.result.cause == .refusedByMesh) }
         .map(\.source.pair))
     for line in graph.lines where line.flow.minute.failures > 0 {
       let source = CallSource(ServiceCall(graph.services[line.from].party, to: graph.services[line.to].party))
-      if !told.contains(source.pair) { breakdown.rows += line.flow.rows(of: source) }
+      if !pairsWithDetails.contains(source.pair) { breakdown.rows += line.flow.rows(of: source) }
     }
     tcpPairsByCaller = Dictionary(
       grouping: breakdown.rows.filter { $0.result.kind == .roundTrip }.map(\.source.pair), by: \.caller)
@@ -59,6 +59,7 @@ struct CallProblems {
     return all.filter { callers.contains(graph.services[graph.lines[$0].from].party) }
   }
 
+  /// The problem for one finding, with its sentence, its remedy, and the findings, replicas and nodes that it is related to.
   func problem(of index: Int) -> MeshProblem {
     let finding = diagnosis.findings[index]
     let party = finding.service
@@ -101,7 +102,8 @@ struct CallProblems {
     let blamed = isOfServers || finding.isOfNetwork ? finding.badRows.map(\.source.toNode).filter { !$0.isEmpty } : []
     problem.nodes = host.map { [$0] } ?? Set(lost + blamed).sorted()
     let mayBeOfVersion: Bool = finding.mayBeInherited && finding.isOwnFault
-    if let promotion = facts.promotions[party.id], mayBeOfVersion, promotion.time + 900_000 > since {
+    let fifteenMinutes: UInt64 = 900_000
+    if let promotion = facts.promotions[party.id], mayBeOfVersion, promotion.time + fifteenMinutes > since {
       problem.text += "; \(promotion.version) was promoted lately"
       problem.remedy = "to go back: mesh-node rollout undo \(party.name)\(party.namespaceOption)"
     }
@@ -114,15 +116,16 @@ struct CallProblems {
     let usual = lines.compactMap { facts.breakdown.usual[CallPair(caller: graph.services[$0.from].party, called: party)] }
     // Count only baselines at least half as long as the longest, since a new caller's just reflects its current rate.
     let longest = usual.map(\.seconds).max() ?? 0
-    let before = usual.filter { $0.seconds > longest / 2 }.reduce(0) { $0 + $1.callsASecond }
+    let usualRate = usual.filter { $0.seconds > longest / 2 }.reduce(0) { $0 + $1.callsASecond }
     let rate = lines.reduce(0) { $0 + $1.flow.rate }
-    guard before >= 1, rate >= 2 * before, rate < 1e9, let busiest = lines.max(by: { $0.flow.rate < $1.flow.rate }) else {
+    guard usualRate >= 1, rate >= 2 * usualRate, rate < 1e9, let busiest = lines.max(by: { $0.flow.rate < $1.flow.rate }) else {
       return ""
     }
-    return
-      "; it gets \(Int(rate)) calls a second instead of \(Int(before.rounded())), most from \(graph.services[busiest.from].party.name)"
+    let busiestCaller: String = graph.services[busiest.from].party.name
+    return "; it gets \(Int(rate)) calls a second instead of \(Int(usualRate.rounded())), most from \(busiestCaller)"
   }
 
+  /// The one problem for all findings that a node or a link explains.
   func problem(of shared: Diagnosis.Shared) -> MeshProblem {
     let findings = shared.findings.map { diagnosis.findings[$0] }
     let from = MeshHealth.list(shared.from.sorted())

@@ -37,6 +37,7 @@ extension MeshGraph {
       shape = hashedShape
     }
 
+    /// The indices in `services` of the caller (`x`) and of the called service (`y`).
     private func ends(of call: ServiceCall?) -> SIMD2<Int>? {
       guard let call, call.called.kind != .nowhere, let from = places[call.caller], let to = places[call.called] else {
         return nil
@@ -44,18 +45,19 @@ extension MeshGraph {
       return SIMD2(from, to)
     }
 
+    /// Makes one line for each pair of services with calls, and gives every reported call its slot.
     private mutating func connect() {
       let ends = names.map { $0.map(self.ends) }
-      var numbers: [SIMD2<Int>: Int] = [:]
+      var lineByPair: [SIMD2<Int>: Int] = [:]
       for pair in Set(ends.joined().compactMap(\.self)).sorted(by: { ($0.x, $0.y) < ($1.x, $1.y) }) {
-        numbers[pair] = lines.count
+        lineByPair[pair] = lines.count
         services[pair.x].calls.append(lines.count)
         services[pair.y].callers.append(lines.count)
         lines.append(Line(from: pair.x, to: pair.y))
       }
       for (calls, ends) in zip(names, ends) {
         let found = zip(calls, ends).map { call, pair -> Slot? in
-          guard let call, let pair, let line = numbers[pair] else { return nil }
+          guard let call, let pair, let line = lineByPair[pair] else { return nil }
           let mayLeaveUnprotected = call.called.kind == .outside && call.protection == .unknown
           if call.protection == .none || mayLeaveUnprotected { lines[line].isOpen = true }
           if call.isTLS != true { lines[line].isTLS = false }

@@ -24,6 +24,7 @@ public struct MeshHealth: Sendable {
     let leading = problems.count
     judgeDestinations()
     judgeEndpoints()
+    judgeEjections()
     judgeReplicas()
     judgeRefusals()
     judgeCalls()
@@ -33,6 +34,7 @@ public struct MeshHealth: Sendable {
     problems = problems.folded(leading: leading)
   }
 
+  /// Adds a problem, and raises its service's level. `complete` sets any further fields.
   private mutating func say(
     _ code: Problem.Code, _ level: HealthLevel, since: UInt64? = nil, _ text: String, _ link: String, service: Int? = nil,
     _ complete: (inout MeshProblem) -> Void = { _ in }
@@ -83,10 +85,10 @@ public struct MeshHealth: Sendable {
   }
 
   private mutating func judgeDeath(of node: Facts.Node) {
-    let alone = node.orphans.filter { id in graph.index(of: id).map { isCalled($0) } ?? false }
-    let stranded = facts.stranded.filter { $0.node == node.name && !alone.contains($0.service) }
+    let calledOrphans = node.orphans.filter { id in graph.index(of: id).map { isCalled($0) } ?? false }
+    let stranded = facts.stranded.filter { $0.node == node.name && !calledOrphans.contains($0.service) }
     let destinations: [String] =
-      alone.map(Self.short) + stranded.map { "subset \($0.subset) of \(Self.short($0.service))" }.sorted()
+      calledOrphans.map(Self.short) + stranded.map { "subset \($0.subset) of \(Self.short($0.service))" }.sorted()
     let closed = facts.closedGateways.filter { $0.deadNodes.contains(node.name) }.map(\.object)
     let lost = destinations + closed
     let lacking = destinations.isEmpty ? "gateway" : "endpoint"
@@ -185,6 +187,7 @@ public struct MeshHealth: Sendable {
     }
   }
 
+  /// Reports the services that should serve, but have no healthy endpoint.
   private mutating func judgeEndpoints() {
     for (index, service) in graph.services.enumerated() where service.party.kind == .service && service.endpointsUp == 0 {
       let flow = service.flow
@@ -198,13 +201,13 @@ public struct MeshHealth: Sendable {
       let change = calls.diagnosis.findings.first { $0.service == party }.flatMap(calls.onsets.change)
       let since = change.map { ", since revision \($0.revision)" } ?? ""
       let selector = facts.emptySelectors[party.id].map { ": its selector \($0) matches no workload" }
-      let former = facts.stoppedServices.filter { $0.value.contains(party.id) }.keys.sorted()
+      let formerNodes = facts.stoppedServices.filter { $0.value.contains(party.id) }.keys.sorted()
       let hasStopped = service.endpoints == 0 && selector == nil
       var advice =
         selector == nil ? "find out why its health check fails" : "correct the selector, or start such a workload"
-      if hasStopped { advice = former.isEmpty ? "start it again" : "start it again on \(Self.list(former))" }
+      if hasStopped { advice = formerNodes.isEmpty ? "start it again" : "start it again on \(Self.list(formerNodes))" }
       let state = hasStopped ? "has no workload any more" : "has no healthy endpoint\(since)"
-      let lastNodes = former.isEmpty ? stoppedNodes : former
+      let lastNodes = formerNodes.isEmpty ? stoppedNodes : formerNodes
       let nodes = hasStopped ? lastNodes : []
       let remedy = facts.drainedHosts[party.id]?.first.map { "its node is drained: mesh-node node undrain \($0)" }
       say(
@@ -216,6 +219,9 @@ public struct MeshHealth: Sendable {
         $0.nodes = nodes
       }
     }
+  }
+
+  private mutating func judgeEjections() {
     for (id, ejected) in Dictionary(grouping: facts.ejected, by: \.key.service).sorted(by: { $0.key < $1.key }) {
       let nodes = Set(ejected.flatMap(\.value)).sorted()
       let count = graph.index(of: id).map { graph.services[$0].endpoints } ?? 0
@@ -292,9 +298,11 @@ public struct MeshHealth: Sendable {
       guard let service = graph.index(of: finding.service.id) else { continue }
       // The called node reports refusals, since it knows the policy.
       guard finding.symptom != .refusal else {
-        guard let told = problems.firstIndex(where: { $0.refusal != nil && $0.service == finding.service.id }) else { continue }
-        problems[told].explainedFindings.formUnion(calls.consequences(of: index))
-        problems[told].precededFindings.formUnion(calls.possibleConsequences(of: index))
+        guard let refusalProblem = problems.firstIndex(where: { $0.refusal != nil && $0.service == finding.service.id }) else {
+          continue
+        }
+        problems[refusalProblem].explainedFindings.formUnion(calls.consequences(of: index))
+        problems[refusalProblem].precededFindings.formUnion(calls.possibleConsequences(of: index))
         continue
       }
       let problem = calls.problem(of: index)
@@ -334,9 +342,15 @@ public struct MeshHealth: Sendable {
       (facts.breakdown.usual[finding.badRows[0].source.pair]?.answers.successes ?? 0) > 0
     }
     let outages = losses.filter(usedToSucceed).map(\.service.id)
-    let refusals = facts.refusals.filter { $0.lastMinute > 0 && $0.sinceLast <= HealthRules.refusalMilliseconds }
+    let recentRefusals = facts.refusals.filter { $0.lastMinute > 0 && $0.sinceLast <= HealthRules.refusalMilliseconds }
       .filter { !$0.isOfStrangers || gateways.contains($0.call.service.id) || hasBegunWithChange($0) }
-      .filter { !hasEndedWithChange($0) && !judgeAsEffectOfStop($0) }
+      .filter { !hasEndedWithChange($0) }
+    // A refusal that a stopped node or workload causes is reported as that, if at all.
+    var refusals: [RecentRefusal] = []
+    for refusal in recentRefusals {
+      let isEffectOfStop: Bool = judgeAsEffectOfStop(refusal)
+      if !isEffectOfStop { refusals.append(refusal) }
+    }
     let findings = RefusalFinding.all(in: refusals)
     for finding in findings.prefix(InspectionLimits.refusalProblemsMax) {
       let service = index(of: finding.service)
@@ -365,18 +379,23 @@ public struct MeshHealth: Sendable {
     }
   }
 
+  /// Whether frequent refusals began at most one and a half time steps after a change that concerns them.
   private func hasBegunWithChange(_ refusal: RecentRefusal) -> Bool {
     let youngest = refusal.sinceFirst - min(refusal.sinceFirst, HealthRules.changeMarginMilliseconds)
     return refusal.lastMinute >= HealthRules.requestsMin / 2
-      && hasChange(for: refusal) { $0 >= youngest && $0 - min($0, refusal.sinceFirst) <= CallSeriesSteps.milliseconds * 3 / 2 }
+      && hasChange(for: refusal) { age in
+        let timeUntilFirstRefusal: UInt64 = age - min(age, refusal.sinceFirst)
+        return age >= youngest && timeUntilFirstRefusal <= CallSeriesSteps.milliseconds * 3 / 2
+      }
   }
 
+  /// Whether the refusals have stopped, and a change that concerns them came after the first one and around or after the last.
   private func hasEndedWithChange(_ refusal: RecentRefusal) -> Bool {
     let margin = HealthRules.changeMarginMilliseconds
     // A caller that calls rarely may only be pausing.
     let pause = min(60_000, refusal.sinceFirst - min(refusal.sinceFirst, refusal.sinceLast)) / (max(2, refusal.lastMinute) - 1)
     return refusal.sinceLast > 2 * max(margin, pause)
-      && hasChange(for: refusal) { $0 + margin < refusal.sinceFirst && $0 < refusal.sinceLast + margin }
+      && hasChange(for: refusal) { age in age + margin < refusal.sinceFirst && age < refusal.sinceLast + margin }
   }
 
   /// Whether a change of the configuration concerns the refused calls, and `fits` accepts its age in milliseconds.
@@ -403,8 +422,10 @@ public struct MeshHealth: Sendable {
       }
       return true
     }
-    let hasReturned =
-      since + 10_000 >= facts.now - min(facts.now, refusal.sinceLast) && since > facts.now - min(facts.now, refusal.sinceFirst)
+    let firstRefusal: UInt64 = facts.now - min(facts.now, refusal.sinceFirst)
+    let lastRefusal: UInt64 = facts.now - min(facts.now, refusal.sinceLast)
+    // The refusals began before the node came back, and ended within ten seconds of that.
+    let hasReturned = since + 10_000 >= lastRefusal && since > firstRefusal
     // The callers' node counts the calls to a port without a workload as failures.
     return hasReturned || refusal.call.service == .unknown
   }

@@ -54,10 +54,12 @@ public struct MeshProblem: Sendable, Hashable {
 
   var key: String { "\(code) \(link) \(service ?? "")" }
 
+  private func concernsNodeOrHost(of other: MeshProblem) -> Bool { !Set(nodes).isDisjoint(with: other.nodes + other.hosts) }
+
   /// Whether the other problem follows from this one. A wrong guess hides nothing, since consequences are shown, too.
   func explains(_ other: MeshProblem) -> Bool {
     let isOutOfReach = other.code == .noEndpoint || other.failure?.isOutOfReach == true
-    let isAtSameNode = !Set(nodes).isDisjoint(with: other.nodes)
+    let isAtSameNode = other.nodes.contains(where: Set(nodes).contains)
     if let service = other.service, dependents.contains(service), other.code == .serviceFailing || other.code == .noEndpoint {
       return true
     }
@@ -73,7 +75,7 @@ public struct MeshProblem: Sendable, Hashable {
     case .networkFailing:
       let isAtAnEnd = isAtSameNode || networkLink.map { other.nodes.contains($0.from) } == true
       // A network problem without findings is a node's own report that it cannot reach another.
-      if explainedFindings.isEmpty, isOutOfReach, !Set(nodes).isDisjoint(with: other.nodes + other.hosts) { return true }
+      if explainedFindings.isEmpty, isOutOfReach, concernsNodeOrHost(of: other) { return true }
       return isAtAnEnd && (other.isSilence || [.gossipFailure, .nodeLagging].contains(other.code))
     case .nodeDown where isSilence: return false
     case .notAMember: return [.noQuorum, .nodeDown, .gossipFailure, .certificateInvalid].contains(other.code) || isOutOfReach
@@ -90,9 +92,10 @@ public struct MeshProblem: Sendable, Hashable {
     case .shortOfMemory: return other.code == .serviceFailing
     case .proxyStalled: return isOutOfReach || [.serviceFailing, .serviceSlow].contains(other.code)
     case .nodeUnreachable:
-      let isAboutTheseNodes = isOutOfReach && !Set(nodes).isDisjoint(with: other.nodes + other.hosts)
+      let isAboutTheseNodes = isOutOfReach && concernsNodeOrHost(of: other)
       return isAboutTheseNodes || other.failure == .connect
     case .tlsFiles: return other.failure?.isOfConnecting == true
+    // Only the services of other sites have an `@` in their names, and only their nodes a dot.
     case .siteLink: return other.service?.contains("@") == true || other.networkLink?.to.contains(".") == true
     case .compilerFailure: return other.refusal == .denied || other.refusal == .filterFailed
     case .keySetFetch: return other.refusal == .invalidToken
@@ -117,6 +120,7 @@ extension [MeshProblem] {
   ///
   /// - Parameter leading: the number of problems at the start that are about nodes and gateways. Within a level they come first, in order.
   func folded(leading: Int) -> [MeshProblem] {
+    // Give each problem at most one cause. A cause that the diagnosis has found wins over one that `explains` guesses.
     var causes: [Int: Int] = [:]
     func root(of index: Int) -> Int { causes[index].map(root) ?? index }
     // Skip per-service problems without dependents: a mesh may have thousands, and they explain only what depends on them.
@@ -124,14 +128,16 @@ extension [MeshProblem] {
       ![.noEndpoint, .serviceFailing, .serviceSlow].contains(self[$0].code) || !self[$0].dependents.isEmpty
     }
     let ofServices = Dictionary(grouping: indices.filter { self[$0].service != nil }) { self[$0].service }
-    let diagnosed = Dictionary(indices.flatMap { index in self[index].explainedFindings.map { ($0, index) } }) { first, _ in
+    let causeByFinding = Dictionary(indices.flatMap { index in self[index].explainedFindings.map { ($0, index) } }) {
+      first, _ in
       first
     }
     for index in indices {
-      let known = self[index].finding.flatMap { diagnosed[$0] }.map { [$0] } ?? []
+      let diagnosed = self[index].finding.flatMap { causeByFinding[$0] }.map { [$0] } ?? []
       let guessed = ((ofServices[self[index].service] ?? []) + general).filter { self[$0].explains(self[index]) }
-      causes[index] = (known + guessed).first { root(of: $0) != index }
+      causes[index] = (diagnosed + guessed).first { root(of: $0) != index }
     }
+    // Put each consequence under the root of its chain of causes, which takes on its level, weight and callers.
     var all = self
     for index in indices where causes[index] != nil {
       let cause = root(of: index)
@@ -149,11 +155,12 @@ extension [MeshProblem] {
       return (all[index].level, comesFirst ? .max : all[index].weight, -index)
     }
     let roots = indices.filter { causes[$0] == nil }.sorted { rank($0) > rank($1) }
-    let callees = Dictionary(roots.flatMap { index in all[index].callers.map { ($0, [index]) } }, uniquingKeysWith: +)
-    let reporting = Dictionary(indices.compactMap { index in self[index].finding.map { ($0, root(of: index)) } }) { $1 }
+    let rootsByCaller = Dictionary(roots.flatMap { index in all[index].callers.map { ($0, [index]) } }, uniquingKeysWith: +)
+    let rootByFinding = Dictionary(indices.compactMap { index in self[index].finding.map { ($0, root(of: index)) } }) { $1 }
+    // For each root, the roots that may have caused it. Each of those, and their own suspects, may affect its services.
     var suspects: [Int: [Int]] = [:]
     for index in indices {
-      for later in self[index].precededFindings.compactMap({ reporting[$0] }) {
+      for later in self[index].precededFindings.compactMap({ rootByFinding[$0] }) {
         suspects[later, default: []].append(root(of: index))
       }
     }
@@ -165,16 +172,17 @@ extension [MeshProblem] {
         all[suspect].mayAffect.formUnion(affected)
       }
     }
+    // List the roots by rank, but each one after its suspects and after the services that it calls.
     var seen: Set<Int> = []
     func afterCallees(_ index: Int) -> [MeshProblem] {
       guard seen.insert(index).inserted else { return [] }
-      let own = all[index]
+      let problem = all[index]
       // The diagnosis has related the findings. A problem without a finding, such as a lack of endpoints, simply precedes its callers.
-      let unrelated = (callees[own.service ?? ""] ?? []).filter {
-        all[$0].level == own.level && (own.finding == nil || all[$0].finding == nil)
+      let unrelated = (rootsByCaller[problem.service ?? ""] ?? []).filter {
+        all[$0].level == problem.level && (problem.finding == nil || all[$0].finding == nil)
       }
       let deeper: [Int] = ((suspects[index] ?? []) + unrelated).sorted { rank($0) > rank($1) }
-      return deeper.flatMap(afterCallees) + [own]
+      return deeper.flatMap(afterCallees) + [problem]
     }
     return roots.flatMap(afterCallees)
   }

@@ -66,8 +66,9 @@ public struct CallerPolicy: Sendable {
   public mutating func remove(_ principals: Set<String>, at ports: Set<UInt16>) -> Bool {
     let before = rules
     rules = rules.compactMap { written in
-      guard var rule = CallerRule(written), ports.isEmpty || rule.ports == ports, !rule.principals.isDisjoint(with: principals)
-      else { return written }
+      guard var rule = CallerRule(written) else { return written }
+      let isForThesePorts: Bool = ports.isEmpty || rule.ports == ports
+      guard isForThesePorts, rule.principals.contains(where: principals.contains) else { return written }
       rule.principals.subtract(principals)
       // A source without principals would match everybody.
       return rule.principals.isEmpty ? nil : rule.json
@@ -95,6 +96,7 @@ private struct CallerRule {
 }
 
 extension CallerRule {
+  /// Reads a rule in the shape that `json` writes; nil for any other rule.
   init?(_ rule: JSONValue) {
     func values(_ list: JSONValue?, _ part: String, _ field: String) -> [String]? {
       guard let items = list?.array, items.count == 1, case .object(let fields)? = items[0][part], fields.count == 1 else {
@@ -105,7 +107,8 @@ extension CallerRule {
     guard case .object(let fields) = rule, let principals = values(fields["from"], "source", "principals"), !principals.isEmpty
     else { return nil }
     let ports = (values(fields["to"], "operation", "ports") ?? []).compactMap { UInt16($0) }
-    guard fields.count == (ports.isEmpty ? 1 : 2) else { return nil }
+    let hasOnlyCallersAndPorts: Bool = fields.count == (ports.isEmpty ? 1 : 2)
+    guard hasOnlyCallersAndPorts else { return nil }
     self.init(principals: Set(principals), ports: Set(ports))
   }
 }

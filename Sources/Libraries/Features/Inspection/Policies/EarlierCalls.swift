@@ -48,19 +48,20 @@ public struct EarlierCalls: Sendable {
 
   /// Why a call is considered to predate its caller's joining the mesh; nil if such calls may still come.
   public func reason(for call: RecordedCall) -> String? {
-    guard call.caller.isEmpty, !call.isGateway, let sources = call.sources, !sources.isEmpty else { return nil }
+    let isPlaintext: Bool = call.caller.isEmpty
+    guard isPlaintext, !call.isGateway, let sources = call.sources, !sources.isEmpty else { return nil }
     let called = "\(call.namespace)/\(call.workload)"
     var joined: Set<String> = []
     for (address, last) in sources {
       let candidates = (attachments[address] ?? []).filter { $0.workload != called }
       // A systemd unit is registered before it restarts, and its calls stay plaintext until then.
-      let callers = candidates.filter { candidate in
+      let identifiedSince = candidates.filter { candidate in
         let firstCall = firstCalls[Pair(caller: candidate.principal, workload: called, port: call.port)] ?? 0
         return firstCall >= last
       }
-      let later = callers.isEmpty ? candidates.filter { $0.time > last } : callers
-      if later.isEmpty { return nil }
-      joined.formUnion(later.map(\.workload))
+      let joinedSince = identifiedSince.isEmpty ? candidates.filter { $0.time > last } : identifiedSince
+      if joinedSince.isEmpty { return nil }
+      joined.formUnion(joinedSince.map(\.workload))
     }
     return
       "none came from \(MeshHealth.list(sources.keys.sorted())) since \(MeshHealth.list(joined.sorted())) joined the mesh there"

@@ -52,17 +52,17 @@ public struct PolicyCheck {
       peer: peer, sourceAddress: [], remoteAddress: [], destinationAddress: [], destinationPort: call.port)
     let request = isRequest ? RecordedRequest(call) : nil
     let unknown = UnknownAttributes(call: call)
-    let wide = Authorizer(policies.known(but: unknown.contains, isWide: true))
-    let decision = wide.decide(facts, request)
+    let optimistic = Authorizer(policies.known(but: unknown.contains, isWide: true))
+    let decision = optimistic.decide(facts, request)
     if !decision.isAllowed {
       if let rule = decision.rule { return .refused(by: "\(rule.place) denies it") }
-      return .refused(by: wide.nearestRules(facts, request).first?.sentence ?? "its ALLOW policies have no rule")
+      return .refused(by: optimistic.nearestRules(facts, request).first?.sentence ?? "its ALLOW policies have no rule")
     }
     if case .ask(_, let rule) = Authorizer(policies).external(facts, request) {
       return .open(because: "\(rule.place) has an external authorizer asked")
     }
-    let narrow = Authorizer(policies.known(but: unknown.contains, isWide: false)).decide(facts, request)
-    if narrow.isAllowed { return .allowed }
+    let pessimistic = Authorizer(policies.known(but: unknown.contains, isWide: false)).decide(facts, request)
+    if pessimistic.isAllowed { return .allowed }
     let names = unknown.asked(by: policies).map(\.words)
     return .open(because: "it depends on \(names.prefix(TrafficLimits.conditionValuesMax).joined(separator: ", "))")
   }

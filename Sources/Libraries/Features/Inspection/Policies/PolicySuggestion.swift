@@ -59,12 +59,15 @@ public struct PolicySuggestion: Hashable, Sendable {
     policies = groups.sorted { $0.key < $1.key }.map { target, calls in
       var calls = calls
       let declared = Set(calls.flatMap { declaredPorts["\($0.namespace)/\($0.workload)"] ?? [] })
-      let others = calls.indices.filter { !declared.isEmpty && !calls[$0].isRequest && !declared.contains(calls[$0].port) }
-      for index in others { calls[index].port = 0 }
+      // Port 0 stands for all undeclared TCP ports; see `Operation.port`.
+      let atUndeclaredPorts = calls.indices.filter {
+        !declared.isEmpty && !calls[$0].isRequest && !declared.contains(calls[$0].port)
+      }
+      for index in atUndeclaredPorts { calls[index].port = 0 }
       return Policy(
         namespace: target.namespace, name: "\(Self.objectName(target.value))-callers", selector: [target.label: target.value],
         rules: Self.rules(calls.filter { !isAmongMembers($0) }) + Self.rules(ofMembers: calls.filter(isAmongMembers)),
-        declaredPorts: others.isEmpty ? nil : declared.sorted())
+        declaredPorts: atUndeclaredPorts.isEmpty ? nil : declared.sorted())
     }
   }
 
@@ -102,20 +105,20 @@ public struct PolicySuggestion: Hashable, Sendable {
       var caller: String
       var isRequest: Bool
     }
-    struct Deeds: Hashable {
+    struct RuleKey: Hashable {
       var operations: [Operation]
       var hasIdentity: Bool
     }
-    var rules: [Deeds: Rule] = [:]
+    var rules: [RuleKey: Rule] = [:]
     for (side, calls) in Dictionary(grouping: calls, by: { Side(caller: $0.caller, isRequest: $0.isRequest) }) {
-      let deeds = Deeds(operations: operations(calls), hasIdentity: !side.caller.isEmpty)
-      var rule = rules[deeds] ?? Rule(principals: [], operations: deeds.operations, calls: 0, last: 0)
-      if deeds.hasIdentity { rule.principals.append(side.caller.replacing("spiffe://", with: "", maxReplacements: 1)) }
+      let key = RuleKey(operations: operations(calls), hasIdentity: !side.caller.isEmpty)
+      var rule = rules[key] ?? Rule(principals: [], operations: key.operations, calls: 0, last: 0)
+      if key.hasIdentity { rule.principals.append(side.caller.replacing("spiffe://", with: "", maxReplacements: 1)) }
       for call in calls {
         rule.calls &+= call.count - call.refused
         rule.last = max(rule.last, call.last)
       }
-      rules[deeds] = rule
+      rules[key] = rule
     }
     return rules.values.map { rule in
       var rule = rule
@@ -124,15 +127,17 @@ public struct PolicySuggestion: Hashable, Sendable {
     }.sorted { a, b in a.calls != b.calls ? a.calls > b.calls : a.order.lexicographicallyPrecedes(b.order) }
   }
 
+  /// One operation for each port and set of methods, with its paths. An empty method or path stands for any.
   private static func operations(_ calls: [RecordedCall]) -> [Operation] {
-    var methods: [UInt16: [String: Set<String>]] = [:]
-    for call in calls { methods[call.port, default: [:]][pattern(call.path), default: []].insert(call.method) }
+    var methodsByPortAndPath: [UInt16: [String: Set<String>]] = [:]
+    for call in calls { methodsByPortAndPath[call.port, default: [:]][pattern(call.path), default: []].insert(call.method) }
     var operations: [Operation] = []
-    for (port, paths) in methods {
+    for (port, paths) in methodsByPortAndPath {
       // An entry for any method, or for any path, covers the narrower entries.
       let needed = paths.filter { path, methods in
-        !paths.contains { other, more in
-          other != path && covers(other, path) && (more.contains("") || more.isSuperset(of: methods))
+        !paths.contains { otherPath, otherMethods in
+          guard otherPath != path, covers(otherPath, path) else { return false }
+          return otherMethods.contains("") || otherMethods.isSuperset(of: methods)
         }
       }
       for (methods, paths) in Dictionary(grouping: needed, by: { $0.value.contains("") ? [] : $0.value.sorted() }) {

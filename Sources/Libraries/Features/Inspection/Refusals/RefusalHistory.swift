@@ -19,6 +19,7 @@ public struct RefusalHistory: Sendable {
 
   public init() {}
 
+  /// - Parameter monotonic: the same moment as `now`, on the clock by which `counts` has its times.
   public mutating func add(_ counts: RefusalCounts, at now: UInt64, monotonic: Instant = .zero) {
     func time(of instant: Instant?) -> UInt64 {
       now - min(now, UInt64(max(0, (monotonic - (instant ?? monotonic)).nanosecondsClamped)) / 1_000_000)

@@ -38,6 +38,7 @@ public struct RegressionJudges: Hashable, Sendable, Codable {
     if slow.worse.requests > 0, !candidate.isTwiceAsSlow(as: baseline) { slowness.acquit() }
   }
 
+  /// The strongest evidence of any regression. Slowness is capped below the evidence that a rollback needs.
   var doubt: Double {
     max(errors.doubt, lostSuccesses.doubt, min(max(slowness.doubt, slownessWhenWarm.doubt), Tally.notableEvidence))
   }

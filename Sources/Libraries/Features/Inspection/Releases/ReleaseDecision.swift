@@ -86,8 +86,11 @@ public struct ReleaseDecision: Sendable {
     }
   }
 
+  /// Takes the release back, lets it wait, raises its weight or promotes it.
+  /// The first of the following rules that applies wins.
   private mutating func judge() {
     let verdict = verdict
+    // Clear the hold. It lasts only if `hold` renews it below.
     let heldSince: UInt64? = release.heldSince.take()
     let stopped = namesIfSignificant(stoppedNodes).map { "\(stop(of: $0)); \(verdict.sentence)" }
     if verdict.decision == .takeBack { return takeBack(because: verdict.sentence) }
@@ -218,10 +221,10 @@ public struct ReleaseDecision: Sendable {
 
   /// Names those of the given nodes that made calls, if together they made at least a fifth of the attempts.
   private func namesIfSignificant(_ nodes: Set<String>) -> String? {
-    let own = release.callers.filter { nodes.contains($0.key) }
-    let part = own.values.reduce(0.0) { $0 + Double($1) }
+    let attemptsByNode = release.callers.filter { nodes.contains($0.key) }
+    let part = attemptsByNode.values.reduce(0.0) { $0 + Double($1) }
     let whole = release.callers.values.reduce(0.0) { $0 + Double($1) }
-    return part > 0 && part * 5 >= whole ? Self.list(Array(own.keys)) : nil
+    return part > 0 && part * 5 >= whole ? Self.list(Array(attemptsByNode.keys)) : nil
   }
 
   private func elapsed(since moment: UInt64) -> Duration { .milliseconds(facts.now - min(facts.now, moment)) }

@@ -3,6 +3,7 @@ import Telemetry
 
 /// The wording for every cause of a failed call. `explain` can fill in more of the names than `top` can.
 struct CauseText {
+  /// `sentence` says what happened, and `next` what to do about it.
   typealias Words = (kind: RequestCause.Kind, sentence: String, next: String)
 
   let result: CallResult

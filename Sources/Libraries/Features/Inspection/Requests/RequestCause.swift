@@ -19,13 +19,15 @@ public struct RequestCause: Hashable, Sendable, Codable {
   public init?(of requestTree: RequestTree) {
     guard let first = requestTree.firstBadCall else { return nil }
     let trail: [Int] = requestTree.trail(from: first)
-    let index: Int = trail.first { requestTree.hops[$0].hasRunOutOfTime } ?? trail[trail.count - 1]
-    let words = HopWords(requestTree.hops[index], requestTree.hops[index].failing)
-    guard let slow = trail.last, slow != index else {
+    // Describe the call that ran out of time if there is one, and otherwise the deepest call.
+    let described: Int = trail.first { requestTree.hops[$0].hasRunOutOfTime } ?? trail[trail.count - 1]
+    let words = HopWords(requestTree.hops[described], requestTree.hops[described].failing)
+    guard let slow = trail.last, slow != described else {
       (kind, sentence, next) = words.request.hasFailed ? words.failure : words.delay
-      hop = index
+      hop = described
       return
     }
+    // A deeper call has used up the time. It is the cause, and the timeout above it is the result.
     let above = words.failure
     let below = HopWords(requestTree.hops[slow], requestTree.hops[slow].request).delay
     kind = above.kind
@@ -90,13 +92,16 @@ extension RequestTree.Hop {
 
   /// The record that explains the failure: the server side's if it refused the call or could not reach its application.
   var failing: PastRequest {
+    // The caller's node sets these: timeout, cancellation, overflow, no route, cluster or endpoint, and injected fault.
     if let caller, caller.request.has("UT", "DC", "UO", "NR", "NC", "UH", "FI") { return caller.request }
-    let own = workload.last { $0.request.hasFailed && !$0.request.isAnsweredBehind && !$0.request.has("DC") }
-    return own?.request ?? request
+    let failedAtServer = workload.last { $0.request.hasFailed && !$0.request.isAnsweredBehind && !$0.request.has("DC") }
+    return failedAtServer?.request ?? request
   }
 }
 
-/// Describes one call. It adds to `CauseText` the policies, rules and frames that only a recorded request has.
+/// Describes one call. Strings such as `"DC"` are Envoy's response flags, as in access logs.
+///
+/// It adds to `CauseText` the policies, rules and frames that only a recorded request has.
 private struct HopWords {
   typealias Words = CauseText.Words
 
@@ -112,8 +117,8 @@ private struct HopWords {
     self.hop = hop
     self.request = request
     func short(_ name: String) -> String { String(name.split(separator: "/").last ?? "") }
-    let known = request.service.isEmpty ? hop.request.service : request.service
-    service = known.isEmpty ? request.host : short(known)
+    let serviceID = request.service.isEmpty ? hop.request.service : request.service
+    service = serviceID.isEmpty ? request.host : short(serviceID)
     let onNode = hop.targetNode.isEmpty ? "" : " on \(hop.targetNode)"
     workload = hop.target.isEmpty ? service : short(hop.target) + onNode
     caller = request.source.isEmpty ? "the caller" : short(request.source)
@@ -151,9 +156,9 @@ private struct HopWords {
   /// Describes an aborted call. Nil if no frame shows who aborted it, or if the client simply disconnected.
   private var interrupted: Words? {
     guard let interruption = request.interruption else { return nil }
-    let isOwn = interruption.ownReason != nil
+    let isEndedByNode = interruption.ownReason != nil
     if interruption.peer == .client {
-      guard isOwn else { return nil }
+      guard isEndedByNode else { return nil }
       return (
         .badRequest, "The node ended the call: \(interruption.text).",
         "Correct the client. It broke a rule or a limit of HTTP/2, perhaps with another call on the same connection."
@@ -166,7 +171,7 @@ private struct HopWords {
         .cutOff, sentence, "The server is the node of \(workload). mesh-node members and top show its state and its refusals."
       )
     }
-    guard isOwn else {
+    guard isEndedByNode else {
       return (
         .cutOff, sentence,
         "Look at the log of the application. After GOAWAY, the cause may be another client's call on the same connection."
@@ -193,6 +198,7 @@ private struct HopWords {
       )
     }
     if details.hasPrefix("login_") {
+      // The details end in the policy's name in square brackets.
       let policy: Substring = details.drop { $0 != "[" }.dropFirst().dropLast()
       return details.hasPrefix("login_un")
         ? (

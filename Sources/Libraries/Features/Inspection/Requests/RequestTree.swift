@@ -33,6 +33,7 @@ public struct RequestTree: Hashable, Sendable, Codable {
     arrange(hops)
   }
 
+  /// Finds each call's parent, and fills `hops` depth first. Of several possible parents, the one that arrived last wins.
   private mutating func arrange(_ all: [Hop]) {
     var parents = [Int?](repeating: nil, count: all.count)
     for index in all.indices {
@@ -76,6 +77,7 @@ extension RequestTree.Hop {
     workload.last?.node ?? request.routing?.node ?? (request.side == .workload ? told.node : "")
   }
 
+  /// Whether a server-side record from another node can belong to this call.
   fileprivate func isSeen(by sight: SeenRequest) -> Bool {
     guard let caller, caller.node != sight.node, caller.request.method == sight.request.method,
       caller.request.source == sight.request.source || sight.request.source.isEmpty
@@ -84,6 +86,7 @@ extension RequestTree.Hop {
       || caller.request.tries.contains { $0.workload == sight.request.workload }
   }
 
+  /// The microseconds by which the record began before or after this call; 0 if it began during the call.
   fileprivate func distance(to sight: SeenRequest) -> UInt64 {
     let from = request.began
     let to = request.ended

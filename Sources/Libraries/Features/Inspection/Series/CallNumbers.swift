@@ -37,7 +37,10 @@ public struct DurationCounts: Hashable, Sendable {
   }
 
   /// The count of each bucket, without the empty buckets at the end.
-  var counts: [UInt64] { (0..<((buckets.indices.last { buckets[$0] > 0 } ?? -1) + 1)).map { UInt64(buckets[$0]) } }
+  var counts: [UInt64] {
+    guard let lastUsed = buckets.indices.last(where: { buckets[$0] > 0 }) else { return [] }
+    return (0...lastUsed).map { UInt64(buckets[$0]) }
+  }
 
   public mutating func add(_ other: DurationCounts) {
     for index in buckets.indices { buckets[index] &+= other.buckets[index] }
@@ -103,8 +106,9 @@ public struct CallNumbers: Hashable, Sendable, Codable {
     let bad = CallResult(
       isOpaque ? .connectionEnded : .request, status: fault.status, grpcStatus: fault.grpcStatus, flags: fault.flags)
     let successes = isOpaque ? requests : requests - min(requests, failures)
-    return [(good, successes), (bad, failures)].filter { $1 > 0 }.map {
-      ($0, $1 == durations.total ? durations : DurationCounts([$1]))
+    // The histogram cannot be split. A part that is not the whole gets all its calls in the first bucket.
+    return [(good, successes), (bad, failures)].filter { $1 > 0 }.map { result, count in
+      (result, count == durations.total ? durations : DurationCounts([count]))
     }
   }
 
@@ -127,6 +131,7 @@ public struct CallNumbers: Hashable, Sendable, Codable {
 }
 
 extension DurationCounts {
+  /// Writes the index of the first used bucket, the number of buckets up to the last used one, and their counts.
   public func encode(to writer: inout ByteWriter) {
     let first = buckets.indices.first { buckets[$0] > 0 } ?? 0
     let last = buckets.indices.last { buckets[$0] > 0 } ?? -1

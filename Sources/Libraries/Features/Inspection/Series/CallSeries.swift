@@ -57,8 +57,9 @@ public struct CallSeries<Name: Hashable & Sendable>: Sendable {
   /// Closes the current step once it is over. If the clock is set back, the step continues, unless the jump exceeds the retained
   /// history.
   public mutating func advance(to number: UInt64) {
-    guard number != step, number > step || step - number > UInt64(CallSeriesSteps.count) else { return }
-    if number < step {
+    let hasJumpedFarBack: Bool = number < step && step - number > UInt64(CallSeriesSteps.count)
+    guard number > step || hasJumpedFarBack else { return }
+    if hasJumpedFarBack {
       let version = version
       self = CallSeries(step: number)
       self.version = version &+ 1
@@ -101,13 +102,13 @@ public struct CallSeries<Name: Hashable & Sendable>: Sendable {
   /// - Parameter elapsed: the seconds since the current step began. In the first half of a step, `latest` includes the previous step.
   public mutating func recent(elapsed: Double) -> RecentCalls {
     let isHalfOver = elapsed >= CallSeriesSteps.seconds / 2
-    let known = past ?? summary()
-    past = known
+    let summaries = past ?? summary()
+    past = summaries
     var recent = RecentCalls(seconds: isHalfOver ? elapsed : elapsed + CallSeriesSteps.seconds)
     recent.calls.reserveCapacity(places.count)
     for place in slots.indices where slots[place] != nil {
       let now = slots[place]?.current ?? CallNumbers()
-      let before = place < known.count ? known[place] : Past()
+      let before = place < summaries.count ? summaries[place] : Past()
       var call = RecentCalls.Call(place: place)
       call.latest = now
       if !isHalfOver { call.latest.add(before.last) }
@@ -124,6 +125,7 @@ public struct CallSeries<Name: Hashable & Sendable>: Sendable {
     return recent
   }
 
+  /// One name's counts over the completed steps.
   private struct Past: Sendable {
     var last = CallNumbers()
     var minute = CallNumbers()
@@ -178,6 +180,7 @@ public enum CallSeriesSteps {
   static let milliseconds: UInt64 = 10_000
   /// 15 minutes.
   public static let count = 90
+  /// The completed steps that, with the current one, make up about a minute.
   static let minute = 5
 
   /// The step that contains a timestamp, and the seconds elapsed within that step.

@@ -19,11 +19,13 @@ public struct AdvertisementChannel: Sendable {
   public private(set) var isPeerDraining: Bool = false
   /// The peer's site has removed this one.
   public private(set) var isRemoved: Bool = false
+  /// This site's advertisement.
   public var own: SiteAdvertisement { didSet { hasUnsent = true } }
   public var isDraining: Bool = false
 
   private let limits: AdvertisementLimits
   private var frames = FrameBuffer()
+  /// The peer's advertisement with the changes received so far. The next commit makes it `news`.
   private var staged = SiteAdvertisement()
   private var serviceSizes: [String: Int] = [:]
   private var serviceBytes: Int = 0
@@ -35,7 +37,7 @@ public struct AdvertisementChannel: Sendable {
   private var pingAt: Instant
   private var pings: [(number: UInt8, sentAt: Instant)] = []
   private var samples: [Int] = []
-  private var pong: UInt8?
+  private var pongOwed: UInt8?
 
   private static let samplesKept: Int = 8
 
@@ -57,9 +59,10 @@ public struct AdvertisementChannel: Sendable {
 
   // MARK: Sending
 
+  /// Appends the frames that are due: heartbeats and changes of state, then the changes of the advertisement with a commit.
   public mutating func send(into output: inout [UInt8], at now: Instant) {
     func add(_ kind: Kind, _ body: [UInt8] = []) { output += FrameBuffer.frame([kind.rawValue] + body) }
-    if let number = pong.take() { add(.pong, [number]) }
+    if let number = pongOwed.take() { add(.pong, [number]) }
     if isDialler, now >= pingAt {
       let number: UInt8 = (pings.last?.number ?? 0) &+ 1
       pings = pings.suffix(Self.samplesKept) + [(number, now)]
@@ -107,9 +110,9 @@ public struct AdvertisementChannel: Sendable {
     var reader = ByteReader(body)
     switch kind {
     case .ping:
-      pong = try reader.uint8()
-      let told = Int(UInt16(clamping: try reader.varint()))
-      if !isDialler, told > 0 { roundTrip = told - 1 }
+      pongOwed = try reader.uint8()
+      let roundTripPlusOne = Int(UInt16(clamping: try reader.varint()))
+      if !isDialler, roundTripPlusOne > 0 { roundTrip = roundTripPlusOne - 1 }
     case .pong:
       let number: UInt8 = try reader.uint8()
       guard let ping = pings.first(where: { $0.number == number }) else { return }

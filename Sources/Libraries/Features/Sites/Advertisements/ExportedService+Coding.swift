@@ -26,7 +26,8 @@ extension ExportedService {
         number: try reader.uint16(), name: try reader.plainText(max: DNSLabel.bytesMax),
         protocol: PortProtocol(rawValue: try reader.plainText()) ?? .tcp)
     }
-    guard Set(ports.map(\.number)).subtracting([0]).count == ports.count else { throw .malformed }
+    let arePortsUniqueAndNonzero: Bool = Set(ports.map(\.number)).subtracting([0]).count == ports.count
+    guard arePortsUniqueAndNonzero else { throw .malformed }
     let workloads: [Workload] = try reader.list(max: bytes.count) { reader throws(ByteError) in
       try Workload(decoding: try reader.lengthPrefixed(max: SiteLimits.workloadBytesMax), portCount: ports.count)
     }

@@ -15,16 +15,17 @@ public struct SiteAdvertisement: Sendable, Equatable {
   ///
   /// - Parameter exports: in the order in which they get room.
   public mutating func export(_ exports: [ExportedService], within limits: AdvertisementLimits) -> [String] {
-    let before: [String: ExportedService] = services
+    let alreadyExported: [String: ExportedService] = services
     var room = limits.serviceBytes
     var problems: [String] = []
     services = [:]
+    // A new or changed service is decoded once as a test, since the other site would end the link over one that it cannot read.
     for service in exports {
       let bytes: [UInt8] = service.bytes
       if services.count == limits.services || bytes.count > room {
         problems.append(
           "\(service.id) is not exported: the limit is \(limits.services) services in \(limits.serviceBytes >> 10) KiB")
-      } else if before[service.id] != service, (try? ExportedService(decoding: bytes)) == nil {
+      } else if alreadyExported[service.id] != service, (try? ExportedService(decoding: bytes)) == nil {
         problems.append(
           "\(service.id) is not exported: it needs a name without dots, at most \(SiteLimits.portsMax) ports, and at most "
             + "\(SiteLimits.workloadBytesMax >> 10) KiB of labels for each workload")

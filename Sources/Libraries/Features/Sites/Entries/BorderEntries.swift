@@ -34,7 +34,8 @@ public struct BorderEntries: Sendable {
     if status.problem.isEmpty { status.problem = imports[site.name.string]?.problem ?? "" }
     if let old = self.status(of: site.name) {
       // Publishing an entry for every small change in round-trip time would wake every node.
-      if !status.isConnected || abs(status.roundTrip - old.roundTrip) <= max(3, old.roundTrip / 5) {
+      let toleratedChange: Int = max(3, old.roundTrip / 5)
+      if !status.isConnected || abs(status.roundTrip - old.roundTrip) <= toleratedChange {
         status.roundTrip = old.roundTrip
       }
       if !old.isConnected, old.heardAt > 0 { status.heardAt = old.heardAt }
@@ -43,12 +44,13 @@ public struct BorderEntries: Sendable {
     byKey[BorderEntry.Key(site: site.name.string)] = .link(status)
   }
 
+  /// Replaces one site's service entries, as far as the limits for all sites together allow.
   private mutating func take(_ services: [String: ExportedService], of site: SiteRecord) {
     func key(_ id: String, part: Int) -> BorderEntry.Key {
       BorderEntry.Key(site: site.name.string, name: "\(String(FNV1a.hash(id.utf8), radix: 16))-\(part)")
     }
     let wanted: [String] = services.keys.filter { site.relation != .guest || site.guestExports.contains($0) }.sorted()
-    let known: Set<String> = Set(wanted.filter { byKey[key($0, part: 0)] != nil })
+    let alreadyImported: Set<String> = Set(wanted.filter { byKey[key($0, part: 0)] != nil })
     let bytesBefore: Int = sizes.values.reduce(0, +)
     for key in sizes.keys where key.site == site.name.string {
       byKey[key] = nil
@@ -57,7 +59,7 @@ public struct BorderEntries: Sendable {
     var bytes = sizes.values.reduce(0, +)
     var leftOut: [String] = []
     // Services that are already imported get room first.
-    for id in wanted.filter(known.contains) + wanted.filter({ !known.contains($0) }) {
+    for id in wanted.filter(alreadyImported.contains) + wanted.filter({ !alreadyImported.contains($0) }) {
       let parts: [ExportedService] = services[id]?.parts ?? []
       let counts: [Int] = parts.map(\.bytes.count)
       guard sizes.count + parts.count <= SiteLimits.importedEntriesMax, counts.reduce(bytes, +) <= SiteLimits.importedBytesMax
@@ -71,6 +73,7 @@ public struct BorderEntries: Sendable {
         sizes[key(id, part: part)] = counts[part]
       }
     }
+    // With room freed, forget the imports that left services out, so that their next `set` tries again.
     if bytes < bytesBefore { imports = imports.filter { $0.value.problem == nil } }
     let problem: String? = leftOut.first.map {
       "\(leftOut.count) of its services are not imported, \($0) among them: the limit for all sites together is "

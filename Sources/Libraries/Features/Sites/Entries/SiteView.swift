@@ -48,19 +48,25 @@ public struct SiteView: Sendable, Equatable {
   public init(_ record: SiteRecord, _ reports: [Report], after old: SiteView?, atMilliseconds now: UInt64) {
     let connected: [Report] = reports.filter { $0.isLive && $0.status.isConnected }
     self.record = record
-    ways = (connected.filter { $0.status.paths != 0 } + connected.filter { $0.status.paths == 0 }).map(\.border)
-    let idle: [Report] = reports.filter { $0.isLive && !$0.status.isConnected }
-    idleBorders = connected.isEmpty ? [:] : Dictionary(uniqueKeysWithValues: idle.map { ($0.border, $0.status.problem) })
-    let latest: Report? = idle.max { $0.status.heardAt < $1.status.heardAt } ?? reports.first
-    status = (connected.min { $0.status.roundTrip < $1.status.roundTrip } ?? latest)?.status ?? LinkStatus()
+    let lasting: [Report] = connected.filter { $0.status.paths != 0 }
+    let aboutToStop: [Report] = connected.filter { $0.status.paths == 0 }
+    ways = (lasting + aboutToStop).map(\.border)
+    let disconnected: [Report] = reports.filter { $0.isLive && !$0.status.isConnected }
+    idleBorders =
+      connected.isEmpty ? [:] : Dictionary(uniqueKeysWithValues: disconnected.map { ($0.border, $0.status.problem) })
+    let lastHeard: Report? = disconnected.max { $0.status.heardAt < $1.status.heardAt } ?? reports.first
+    // The status is that of the nearest connected border, or else of the border that heard from the site last.
+    status = (connected.min { $0.status.roundTrip < $1.status.roundTrip } ?? lastHeard)?.status ?? LinkStatus()
     status.isConnected = !connected.isEmpty
     status.paths = connected.reduce(0) { $0 &+ $1.status.paths }
+    // Where borders disagree about a service, the one that sees more healthy workloads wins.
     var found: [String: ExportedService] = [:]
     for report in connected { found.merge(report.services) { $1.healthyCount > $0.healthyCount ? $1 : $0 } }
     if connected.isEmpty {
-      if idle.isEmpty { status.problem = "no border of this site runs" }
+      if disconnected.isEmpty { status.problem = "no border of this site runs" }
       if status.heardAt == 0 { status.heardAt = old?.status.isConnected == true ? now : old?.status.heardAt ?? 0 }
-      found = (latest?.services ?? [:]).merging((old?.services ?? []).map { ($0.id, $0) }) { $1 }
+      // The previous view's services win over those that a disconnected border still publishes.
+      found = (lastHeard?.services ?? [:]).merging((old?.services ?? []).map { ($0.id, $0) }) { $1 }
     }
     services = found.sorted { $0.key < $1.key }.map(\.value)
     reachableNodes = Set(services.lazy.flatMap(\.workloads).filter { $0.health != .unreachable }.map(\.node))

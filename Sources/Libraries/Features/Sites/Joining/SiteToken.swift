@@ -37,6 +37,7 @@ public struct SiteToken: Sendable, Hashable {
       throw NameError(
         "this is no site's token, which begins with \(Self.prefix); the other site makes one: mesh-node site invite NAME")
     }
+    // After the prefix comes base64url of the token's bytes and an eight-byte checksum.
     guard word.utf8.count <= SiteLimits.tokenBytesMax,
       let bytes = Base64.decode(String(word.dropFirst(Self.prefix.count)), .url),
       bytes == Self.checked(Array(bytes.dropLast(8))), let token = try? SiteToken(decoding: Array(bytes.dropLast(8)))
