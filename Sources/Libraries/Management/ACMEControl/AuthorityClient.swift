@@ -14,7 +14,7 @@ actor AuthorityClient {
   private let rules: HTTPClient.Rules
   private let key: PrivateKey
   private var nonces: [String] = []
-  private var known: (directory: ACMEDirectory, until: ContinuousClock.Instant)?
+  private var cachedDirectory: (directory: ACMEDirectory, until: ContinuousClock.Instant)?
 
   init(_ account: CertManager.Account, of issuer: ObjectKey, key: PrivateKey, on node: OrderingNode) throws {
     guard let server = account.server else { throw ACMEProblem("its server is not an https URL") }
@@ -37,9 +37,9 @@ actor AuthorityClient {
   nonisolated var thumbprint: String { Base64.encode(SHA256.hash(webKey.text), .url) }
 
   func directory() async throws -> ACMEDirectory {
-    if let known, known.until > .now { return known.directory }
+    if let cachedDirectory, cachedDirectory.until > .now { return cachedDirectory.directory }
     let directory = try ACMEDirectory(parsing: try await send(HTTPClient.Request(server)).body)
-    known = (directory, .now + OrderLimits.directoryLife)
+    cachedDirectory = (directory, .now + OrderLimits.directoryLife)
     return directory
   }
 
@@ -64,7 +64,8 @@ actor AuthorityClient {
     }
     let account = try location(of: response)
     let stored = try? JSONValue(parsing: response.body, limits: ACMELimits.answer)
-    if response.status == 200, email != nil, let known = stored?["contact"], known != contact {
+    // Status 200 instead of 201 means that the account existed, perhaps with another address.
+    if response.status == 200, email != nil, let storedContact = stored?["contact"], storedContact != contact {
       _ = try await post(.object(["contact": contact]), to: account, as: account.description)
     }
     return account.description
@@ -127,7 +128,7 @@ actor AuthorityClient {
     }
     if keepsNonce, let nonce = response.header("replay-nonce") { nonces = (nonces + [nonce]).suffix(OrderLimits.stepsMax) }
     guard response.status / 100 != 2 else { return response }
-    if response.status == 404 { known = nil }
+    if response.status == 404 { cachedDirectory = nil }
     throw ACMEProblem(
       status: response.status, body: response.body,
       retryAfter: WrittenTime.delay(response.header("retry-after"), at: node.clock.seconds))

@@ -25,7 +25,7 @@ actor CertificateController: NodeComponent {
   private var pauses: [ObjectKey: Backoff] = [:]
   private var clients: [ObjectKey: (request: String, client: AuthorityClient)] = [:]
   /// Cached, since computing the problems decodes every object that can request a certificate, and `top` asks every second.
-  private var known: (revision: LogIndex, at: Int64, problems: [Problem])?
+  private var cachedProblems: (revision: LogIndex, at: Int64, problems: [Problem])?
 
   init(on node: OrderingNode) {
     self.node = node
@@ -48,11 +48,13 @@ actor CertificateController: NodeComponent {
   func problems() async -> [Problem] {
     let view = node.cluster.view
     let now = node.clock.seconds
-    if let known, known.revision == view.control.storeRevision, (0..<OrderLimits.problemMemory).contains(now - known.at) {
-      return known.problems
+    if let cachedProblems, cachedProblems.revision == view.control.storeRevision,
+      (0..<OrderLimits.problemMemory).contains(now - cachedProblems.at)
+    {
+      return cachedProblems.problems
     }
     let problems = CertificateReports(view, at: now).problems
-    known = (view.control.storeRevision, now, problems)
+    cachedProblems = (view.control.storeRevision, now, problems)
     return problems
   }
 
@@ -72,11 +74,13 @@ actor CertificateController: NodeComponent {
       idleRevision = control.revision
       return nil
     }
-    guard let held = await node.cluster.epoch(of: .certificateAuthority), node.cluster.secrets.isShared else { return soon }
-    if epoch != held {
+    guard let currentEpoch = await node.cluster.epoch(of: .certificateAuthority), node.cluster.secrets.isShared else {
+      return soon
+    }
+    if epoch != currentEpoch {
       // The previous role holder's last step may be committed but not yet applied here.
       do { try await node.cluster.catchUp(deadline: .now + OrderLimits.clusterTime) } catch { return soon }
-      epoch = held
+      epoch = currentEpoch
     }
     let view = node.cluster.view
     let current = CertificateRecords(view.control, after: ledger)
@@ -88,6 +92,8 @@ actor CertificateController: NodeComponent {
 
   private func team(of key: ObjectKey) -> String? { teams.contains(key.namespace) ? key.namespace : nil }
 
+  /// Runs a step in a task, unless the object already has one or no slot is free. If `work` returns false, for no progress, the
+  /// object's next step waits for a growing pause.
   private func begin(_ key: ObjectKey, makesKey: Bool = false, _ work: @escaping @Sendable () async -> Bool) {
     // The end of a step wakes this actor again.
     guard steps[key] == nil, slots.hasRoom(team: team(of: key), makesKey: makesKey) else { return }
@@ -106,7 +112,7 @@ actor CertificateController: NodeComponent {
 
   private func client(of issuer: CertificatePlan.Issuer, _ ledger: CertificateRecords) throws -> AuthorityClient {
     let request = ledger.request(of: issuer)
-    if let known = clients[issuer.key], known.request == request { return known.client }
+    if let cached = clients[issuer.key], cached.request == request { return cached.client }
     guard let account = issuer.spec.acme else { throw ACMEProblem("it is not of type acme") }
     let key = try IssuedSecrets(control: ledger.control, seal: node.cluster.secrets).accountKey(of: issuer)
     let client = try AuthorityClient(account, of: issuer.key, key: key, on: node)
@@ -114,9 +120,12 @@ actor CertificateController: NodeComponent {
     return client
   }
 
+  /// Deletes the account records of removed issuers, and starts the registrations that are due.
+  /// Returns when the others are due.
   private func advanceAccounts(_ ledger: CertificateRecords) -> [Int64] {
     for record in ledger.control.auxiliary.mesh[CertificateRecords.accounts].keys {
-      let key = ObjectKey(record.namespace == "@" ? .clusterIssuer : .issuer, of: record)
+      let isClusterScoped: Bool = record.namespace == "@"
+      let key = ObjectKey(isClusterScoped ? .clusterIssuer : .issuer, of: record)
       guard ledger.plan.issuers[key] == nil else { continue }
       begin(key) { [node] in await node.write([record: nil], over: ledger.control) == nil }
     }
@@ -131,6 +140,7 @@ actor CertificateController: NodeComponent {
     }
   }
 
+  /// Starts the next step of each certificate that has one due. Returns the times at which the others need another look.
   private func advanceOrders(_ ledger: CertificateRecords, _ view: ClusterView) -> [Int64] {
     let now = node.clock.seconds
     let validating = ledger.issuances.filter { !$0.value.validations.isEmpty }
@@ -138,9 +148,12 @@ actor CertificateController: NodeComponent {
     func rank(_ key: ObjectKey) -> (Int, ObjectKey) { (ledger.issuances[key]?.order == nil ? 1 : 0, key) }
     // Orders in progress come first, so that their challenges do not wait for a thousand others to generate keys.
     let keys = Set(wanted).union(ledger.issuances.keys).filter { steps[$0] == nil }.sorted { rank($0) < rank($1) }
+    // A CA may merge orders with the same `orderName`, so only one of them may be open at a time.
     var openOrderNames: Set<String> = Set(
       ledger.issuances.compactMap { key, issuance in
-        guard let phase = issuance.order?.phase, phase != .issued, phase != .keyed || steps[key] != nil else { return nil }
+        guard let phase = issuance.order?.phase, phase != .issued else { return nil }
+        let isPlacedOrBeingPlaced: Bool = phase != .keyed || steps[key] != nil
+        guard isPlacedOrBeingPlaced else { return nil }
         return ledger.goal(of: key)?.orderName
       })
     return keys.compactMap { key -> Int64? in
@@ -155,7 +168,10 @@ actor CertificateController: NodeComponent {
       if step == .makeKey || step == .present, let certificate, ledger.hindrance(to: certificate, in: view) != nil {
         return now + OrderLimits.recheck
       }
-      if case .place = step, let goal, !openOrderNames.insert(goal.orderName).inserted { return now + OrderLimits.recheck }
+      if case .place = step, let goal {
+        guard !openOrderNames.contains(goal.orderName) else { return now + OrderLimits.recheck }
+        openOrderNames.insert(goal.orderName)
+      }
       let work = OrderStep(
         key: key, step: step, issuance: issuance, goal: goal, ledger: ledger,
         client: issuer.flatMap { try? client(of: $0, ledger) },

@@ -94,8 +94,8 @@ struct DNSSolver: Sendable {
 
   /// Calls `body` with the TXT record's name. If a CNAME was followed, errors mention it.
   private func withRecordName<Value>(followingAliases: Bool, _ body: (String) async throws -> Value) async throws -> Value {
-    let own = "_acme-challenge.\(domain)"
-    var name = own
+    let challengeName = "_acme-challenge.\(domain)"
+    var name = challengeName
     var followed = 0
     do {
       while followingAliases, let target = try await zones.alias(of: name) {
@@ -107,7 +107,7 @@ struct DNSSolver: Sendable {
       }
       return try await body(name)
     } catch let problem as ACMEProblem where followed > 0 {
-      throw ACMEProblem("the CNAME of \(own) leads to \(name): \(problem.text)", isTransient: problem.isTransient)
+      throw ACMEProblem("the CNAME of \(challengeName) leads to \(name): \(problem.text)", isTransient: problem.isTransient)
     }
   }
 }

@@ -39,6 +39,13 @@ final class NameServerCall: EventHandler {
     do throws(SystemError) { registration = try loop.register(socket.descriptor, self) } catch { settle(.failure(error)) }
   }
 
+  /// Over TCP, a DNS message follows its length in two bytes.
+  private var hasWholeResponse: Bool {
+    guard received.count >= 2 else { return false }
+    let length: Int = Int(received[0]) << 8 | Int(received[1])
+    return received.count - 2 >= length
+  }
+
   func ready(_ readiness: Readiness) {
     while !unsent.isEmpty {
       let result = unsent.withUnsafeBytes { socket.write($0) }
@@ -46,7 +53,7 @@ final class NameServerCall: EventHandler {
       unsent = unsent.dropFirst(count)
     }
     var chunk = [UInt8](repeating: 0, count: 4096)
-    while received.count < 2 || received.count - 2 < Int(received[0]) << 8 | Int(received[1]) {
+    while !hasWholeResponse {
       let result = chunk.withUnsafeMutableBytes { socket.read(into: $0) }
       guard case .bytes(let count) = result else { return stop(at: result) }
       received += chunk[..<count]

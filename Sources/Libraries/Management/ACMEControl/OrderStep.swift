@@ -63,6 +63,8 @@ struct OrderStep: Sendable {
     return next
   }
 
+  /// Stores the new state, the challenges that gateways have to serve, and the Secret.
+  /// Returns the reason if the Secret is refused.
   @discardableResult private func write(_ next: Issuance, _ secret: IssuedSecrets.Document?) async -> String? {
     guard next != issuance else { return nil }
     var records: [RecordKey: [UInt8]?] = [CertificateRecords.orders.key(key): next.record]
@@ -81,6 +83,7 @@ struct OrderStep: Sendable {
     await node.write([CertificateRecords.accounts.key(issuer.key): registration.record], over: ledger.control)
   }
 
+  /// - Parameter secret: receives the Secret with the new certificate after a download.
   private func perform(_ secret: inout IssuedSecrets.Document?) async throws -> Issuance.Outcome {
     if case .cleanUp(let challenges) = step { try await cleanUp(challenges) }
     guard let certificate, let issuer, let account = issuer.spec.acme else { return .done }
@@ -198,6 +201,7 @@ struct OrderStep: Sendable {
     func chain(_ response: HTTPClient.Response) throws -> [Certificate] {
       try Certificate.parse(pem: response.body, max: OrderLimits.chainCertificatesMax)
     }
+    // The issuer's name is a list such as `CN=Root,O=Example`. The commas make the comparison match a whole component.
     func isPreferred(_ chain: [Certificate]) -> Bool { ",\(chain.last?.issuer ?? ""),".contains(",CN=\(root ?? ""),") }
     let response = try await post(to: issuance.order?.url)
     let usual = try chain(response)
@@ -216,8 +220,9 @@ struct OrderStep: Sendable {
       try await DNSSolver(challenge, of: issuer, secrets, on: node)?.change(adding: true)
     }
     guard !issuance.served.isEmpty else { return }
-    // A listener of the Gateway API opens its port only with a certificate.
-    if issuance.served.contains(where: { $0.kind == .tls }), ledger.version(of: certificate.secret) == 0,
+    // A listener of the Gateway API opens its port only with a certificate, so it gets a temporary one for the TLS challenge.
+    let isSecretMissing: Bool = ledger.version(of: certificate.secret) == 0
+    if issuance.served.contains(where: { $0.kind == .tls }), isSecretMissing,
       ledger.plan.listenerSecrets.contains(certificate.secret)
     {
       let key = PrivateKey.generate()
@@ -252,6 +257,7 @@ struct OrderStep: Sendable {
         FailedCheck(reason: $0, isUnpublished: true)
       }
     } catch {
+      // If the fetch has failed because the name has no address yet, say which name server lacks it.
       guard challenge.kind == .http, !AddressForm.isAddress(challenge.name),
         await node.addresses(of: challenge.name).isEmpty,
         let server = try? await ZoneLookup(issuer: issuer.key, node: node).server(lacking: [.ipv4, .ipv6], of: challenge.name)

@@ -86,11 +86,15 @@ package struct OrderingNode: Sendable {
     repeat {
       do {
         let reply = try await cluster.submit(change, deadline: .now + OrderLimits.clusterTime)
-        if cluster.view.control.meetsPreconditions(of: auxiliary) || !reply.isAccepted {
+        // Preconditions that still hold here show that this node has not applied the entry yet.
+        let isViewBehind: Bool = cluster.view.control.meetsPreconditions(of: auxiliary)
+        if isViewBehind || !reply.isAccepted {
           try await cluster.catchUp(deadline: .now + OrderLimits.clusterTime)
         }
         let refusal = reply.findings.first { $0.severity == .error && $0.code != Finding.Code.conflict }?.reason
-        guard let refusal, secret == nil else { return refusal }
+        guard let refusal else { return nil }
+        if secret != nil { return refusal }
+        // Without a Secret the caller cannot act on a refusal, so it is retried like any other error.
         throw MeshError(.invalid, refusal)
       } catch {
         if pauses.isReset, !Task.isCancelled { tell(.bad("the state of a certificate's order cannot be stored: \(error)")) }

@@ -38,9 +38,9 @@ struct ZoneLookup: Sendable {
     let hosts = try await resolve(.nameServer, of: zone).values(.nameServer).prefix(OrderLimits.nameServersMax)
     var failure: (any Error)? = hosts.isEmpty ? ACMEProblem("the zone \(zone) has no NS record") : nil
     for host in hosts {
-      var known: [String] = []
-      for type in [DNSRequest.RecordType.ipv4, .ipv6] { known += (try? await resolve(type, of: host).values(type)) ?? [] }
-      let servers = (known.isEmpty ? [host] : known).map { Server(host: $0) }
+      var addresses: [String] = []
+      for type in [DNSRequest.RecordType.ipv4, .ipv6] { addresses += (try? await resolve(type, of: host).values(type)) ?? [] }
+      let servers = (addresses.isEmpty ? [host] : addresses).map { Server(host: $0) }
       do {
         var found: [DNSReply.Record] = []
         for type in types { found += try await ask(type, of: name, at: servers).records }

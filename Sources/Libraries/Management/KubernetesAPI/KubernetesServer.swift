@@ -76,10 +76,11 @@ public struct KubernetesServer: Sendable {
       if case .recorded(let id) = credential, node.cluster.view.control.rights.kubeconfig(id) == nil {
         try await node.catchUp()
       }
-      let known = try self.user(of: credential)
-      await unrecordedUsers.note(known, with: credential)
+      let provisionalUser = try self.user(of: credential)
+      await unrecordedUsers.note(provisionalUser, with: credential)
       if let response = Self.constant(at: http) { return channel.respond(response) }
-      let warnings = try await catchUp(for: http, needsQuorum: known.needsQuorum(node.cluster.view.control.rights))
+      let warnings = try await catchUp(for: http, needsQuorum: provisionalUser.needsQuorum(node.cluster.view.control.rights))
+      // Look the user up again, since catching up may have brought a revocation.
       var user = try self.user(of: credential)
       let control = node.cluster.view.control
       let isConfined = user.isTeam || (user.role == .canary && control.rights.isHardened)
@@ -124,13 +125,13 @@ public struct KubernetesServer: Sendable {
     let isSelfReview = http.path.hasSuffix("reviews") && http.path.contains(".k8s.io/v1/selfsubject")
     let isRead = http.method == "GET" || isSelfReview
     let version = isRead ? try ResourceRequest.Query(http.query)["resourceVersion"].map(ResourceVersion.init(parsing:)) : nil
-    let known = node.cluster.view.control.storeRevision
-    if let version, version.index <= known, known != .zero { return [] }
+    let localRevision = node.cluster.view.control.storeRevision
+    if let version, version.index <= localRevision, localRevision != .zero { return [] }
     do {
       try await node.catchUp(within: version == nil ? KubernetesLimits.readTimeout : KubernetesLimits.futureVersionTimeout)
       return []
     } catch  where isRead {
-      if let version, version.index > known { throw Watcher.expired }
+      if let version, version.index > localRevision { throw Watcher.expired }
       return ["node \(node.cluster.local.name) cannot confirm that it has the latest changes; see: mesh-node status"]
     }
   }

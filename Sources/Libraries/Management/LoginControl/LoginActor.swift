@@ -81,8 +81,10 @@ distributed actor LoginActor: MeshActor {
     return await sessions.revoked(of: policy, unless: digest)
   }
 
+  /// The node that makes the current call; nil if it is a control node, or the call is local.
   private var callingWorker: NodeName? { RemoteCall.peer.flatMap { cluster.peerClass(of: $0).speaksForTheLog ? nil : $0.node } }
 
+  /// The login of a policy. Throws if the caller is a worker node without a gateway that may serve it.
   private func permitted(_ policy: String) async throws(MeshError) -> Login {
     guard let login = served.state.all.first(where: { $0.policy == policy && $0.oidc != nil }) else {
       throw MeshError(.notFound, "\(cluster.local.name) serves no such login")
@@ -90,8 +92,8 @@ distributed actor LoginActor: MeshActor {
     guard let node = callingWorker else { return login }
     let decoded: DecodedObjects = await snapshots.decoded
     let view: ClusterView = cluster.view
-    let known: SecretCatalog? = catalog?.revision == view.control.revision ? catalog : nil
-    let catalog: SecretCatalog = known ?? SecretCatalog(view.control, decoded, cluster.secrets)
+    let currentCatalog: SecretCatalog? = catalog?.revision == view.control.revision ? catalog : nil
+    let catalog: SecretCatalog = currentCatalog ?? SecretCatalog(view.control, decoded, cluster.secrets)
     self.catalog = catalog
     let gateways: [WorkloadRegistryEntry] = view.registry.workloads(live: []).filter { $0.owner == node && $0.entry.isGateway }
       .map(\.entry)

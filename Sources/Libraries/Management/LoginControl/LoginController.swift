@@ -24,7 +24,8 @@ actor LoginController: LoginService, NodeComponent {
   private let passwords = PasswordChecker()
   private let cluster: any ClusterAccess
   private let served: ServedLogins
-  private let desk: SharedLoginState
+  /// What the proxy threads read: cookie keys, logouts and problems.
+  private let sharedState: SharedLoginState
   private let clock: WallClock
   private let warn: @Sendable (String) -> Void
   private var dashboard: Dashboard?
@@ -33,23 +34,23 @@ actor LoginController: LoginService, NodeComponent {
   /// The record from which each key given to the proxy was derived, by `Login.keyName`.
   private var keySources: [String: CookieKey] = [:]
   private var keyTroubles: [String: String] = [:]
-  /// The policies whose logout lists this process has synchronised with a peer.
+  /// The logins, by `Login.keyName`, whose logout lists this process has synchronised with a peer.
   private var compared: Set<String> = []
 
   init(
-    cluster: any ClusterAccess, served: ServedLogins, desk: SharedLoginState, client: HTTPClient,
+    cluster: any ClusterAccess, served: ServedLogins, desk sharedState: SharedLoginState, client: HTTPClient,
     allowlist: EgressAllowlist,
     allowedHosts: Set<String>, directory: String, warn: @escaping @Sendable (String) -> Void
   ) {
     self.cluster = cluster
     self.served = served
-    self.desk = desk
+    self.sharedState = sharedState
     self.warn = warn
     clock = cluster.clock
     providers = ProviderClient(client: client, allowlist: allowlist, allowedHosts: allowedHosts, clock: clock)
     refresher = SessionRefresher(providers: providers, clock: clock)
-    logouts = Logouts(cluster: cluster, desk: desk, directory: directory)
-    desk.change { [self] in $0.service = self }
+    logouts = Logouts(cluster: cluster, desk: sharedState, directory: directory)
+    sharedState.change { [self] in $0.service = self }
   }
 
   func use(_ dashboard: @escaping Dashboard) { self.dashboard = dashboard }
@@ -67,25 +68,27 @@ actor LoginController: LoginService, NodeComponent {
   func stop(_ phase: StopPhase) async { if case .closing = phase { _ = await logouts.save() } }
 
   nonisolated func problems() async -> [Problem] {
-    desk.problems.map { Problem(.loginFailure, $0) } + desk.warnings.map { Problem(.loginFailure, $0, severity: .warning) }
+    sharedState.problems.map { Problem(.loginFailure, $0) }
+      + sharedState.warnings.map { Problem(.loginFailure, $0, severity: .warning) }
   }
 
   /// A node whose gateways have no login reports no metrics.
   nonisolated func metrics() async -> [MetricFamily] {
-    let problems = desk.facts.problems
+    let problems = sharedState.facts.problems
     let working: [([String], Double)] = served.state.local.sorted().map { ([$0], problems[$0] == nil ? 1 : 0) }
     return working.isEmpty
       ? [] : [.gauge("mesh_login_working", "0 while status names a problem of this login.", ["policy"], working)]
   }
 
+  /// One round of upkeep: renews cookie keys and provider data, saves and compares the logouts, and publishes the problems.
   private func keepUp() async {
     let state: ServedLogins.State = served.state
     let withCookies: [Login] = state.all.filter { $0.oidc != nil }
     let local: [Login] = withCookies.filter { state.local.contains($0.policy) && $0.problem == nil }
     if !withCookies.isEmpty || state.isKeyOutdated { await writeKey() }
-    let names: Set<String> = Set(local.map(\.keyName))
-    keySources = keySources.filter { names.contains($0.key) }
-    desk.change { $0.keys = $0.keys.filter { names.contains($0.key) } }
+    let keyNames: Set<String> = Set(local.map(\.keyName))
+    keySources = keySources.filter { keyNames.contains($0.key) }
+    sharedState.change { $0.keys = $0.keys.filter { keyNames.contains($0.key) } }
     for login in local { await takeKey(of: login) }
     await refresher.forgetOldResults()
     var problems: [String: String] = await logouts.save(keeping: Set(withCookies.map(\.policy)))
@@ -93,16 +96,17 @@ actor LoginController: LoginService, NodeComponent {
     for login in state.all where state.local.contains(login.policy) {
       let needsCrypt: Bool = login.passwords?.hashes.values.contains { $0.hasPrefix("$") && !$0.hasPrefix("$apr1$") } ?? false
       if needsCrypt, !PasswordHash.hasCrypt { problems[login.policy] = PasswordHash.lackOfCrypt }
-      let lack: String? = names.contains(login.keyName) && keySources[login.keyName] == nil ? keyTroubles[login.policy] : nil
-      if let reason = login.problem ?? lack { problems[login.policy] = "its routes answer 500: \(reason)" }
+      let lacksKey: Bool = keyNames.contains(login.keyName) && keySources[login.keyName] == nil
+      let keyTrouble: String? = lacksKey ? keyTroubles[login.policy] : nil
+      if let reason = login.problem ?? keyTrouble { problems[login.policy] = "its routes answer 500: \(reason)" }
     }
     let warnings: [String: String] = await providers.warnings
-    let before: [String] = desk.problems + desk.warnings
-    desk.change { [problems] in
+    let alreadyWarned: [String] = sharedState.problems + sharedState.warnings
+    sharedState.change { [problems] in
       $0.problems = problems
       $0.warnings = warnings
     }
-    for problem in desk.problems + desk.warnings where !before.contains(problem) { warn(problem) }
+    for problem in sharedState.problems + sharedState.warnings where !alreadyWarned.contains(problem) { warn(problem) }
     await logouts.compare((cluster.isWorker ? local : withCookies).map(\.policy))
   }
 
@@ -145,7 +149,7 @@ actor LoginController: LoginService, NodeComponent {
     compared.insert(name)
     guard source == served.state.key else { return keySources[name] != nil }
     keySources[name] = source
-    desk.change { $0.keys[name] = key }
+    sharedState.change { $0.keys[name] = key }
     return true
   }
 
@@ -198,10 +202,11 @@ actor LoginController: LoginService, NodeComponent {
       let end: UInt64 = max(session.ends, UInt64(max(0, clock.seconds)) + oidc.refreshSeconds)
       await logouts.add(RevokedLogins(session.id, until: end), of: login.policy, spreads: true)
     }
-    let own: Int = waiting[login.policy] ?? 0
+    let ofPolicy: Int = waiting[login.policy] ?? 0
     let inNamespace: Int = waiting[login.namespace] ?? 0
-    let hasRoom = own < LoginServiceLimits.waitingMax && inNamespace < LoginServiceLimits.waitingInNamespaceMax
-    guard own == 0 || hasRoom else {
+    let hasRoom = ofPolicy < LoginServiceLimits.waitingMax && inNamespace < LoginServiceLimits.waitingInNamespaceMax
+    // A policy's first request always passes, even if other policies have used up the namespace's limit.
+    guard ofPolicy == 0 || hasRoom else {
       return .failed(.unavailable("too many requests wait for this login"))
     }
     let names: [String] = [login.policy, login.namespace]

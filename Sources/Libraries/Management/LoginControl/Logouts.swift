@@ -12,14 +12,14 @@ import Traffic
 /// A node tells all others of a logout at once. It also compares its sets with one peer in each round, which mends what was missed.
 actor Logouts {
   private let cluster: any ClusterAccess
-  private let desk: SharedLoginState
+  private let sharedState: SharedLoginState
   private let directory: String
   private var sets: [String: RevokedLogins] = [:]
   private var unsaved: Set<String> = []
 
-  init(cluster: any ClusterAccess, desk: SharedLoginState, directory: String) {
+  init(cluster: any ClusterAccess, desk sharedState: SharedLoginState, directory: String) {
     self.cluster = cluster
-    self.desk = desk
+    self.sharedState = sharedState
     self.directory = directory
   }
 
@@ -41,43 +41,50 @@ actor Logouts {
     merge(RevokedLogins(bytes: (try? readFile(path(of: policy), bytesMax: RevokedLogins.bytesMax)) ?? []), of: policy)
   }
 
-  @discardableResult private func merge(_ news: RevokedLogins, of policy: String) -> RevokedLogins {
+  /// Adds logouts to a policy's set, drops its expired ones, and passes any change on to the proxy threads.
+  ///
+  /// - Returns: the logouts that the set did not have yet.
+  @discardableResult private func merge(_ logouts: RevokedLogins, of policy: String) -> RevokedLogins {
     load(policy)
-    let before: Int = sets[policy]?.count ?? 0
-    let new: RevokedLogins = sets[policy, default: RevokedLogins()].merge(news, at: now)
-    guard new.count > 0 || sets[policy]?.count != before else { return new }
-    desk.change { [set = sets[policy]] in $0.revoked[policy] = set }
+    let formerCount: Int = sets[policy]?.count ?? 0
+    let new: RevokedLogins = sets[policy, default: RevokedLogins()].merge(logouts, at: now)
+    let hasChanged: Bool = new.count > 0 || sets[policy]?.count != formerCount
+    guard hasChanged else { return new }
+    sharedState.change { [set = sets[policy]] in $0.revoked[policy] = set }
     unsaved.insert(policy)
     return new
   }
 
+  private func dropExpired(of policy: String) { merge(RevokedLogins(), of: policy) }
+
   /// - Parameter spreads: if true, new logouts are also sent to all reachable peers before this returns.
-  func add(_ news: RevokedLogins, of policy: String, spreads: Bool) async {
-    let new: RevokedLogins = merge(news, of: policy)
+  func add(_ logouts: RevokedLogins, of policy: String, spreads: Bool) async {
+    let new: RevokedLogins = merge(logouts, of: policy)
     guard spreads, new.count > 0 else { return }
     _ = await askAll(peers) { await self.tell(new, of: policy, to: $0) }
   }
 
-  private nonisolated func tell(_ news: RevokedLogins, of policy: String, to node: NodeName) async {
-    for message in news.messages {
+  private nonisolated func tell(_ logouts: RevokedLogins, of policy: String, to node: NodeName) async {
+    for message in logouts.messages {
       try? await cluster.call(LoginActor.self, on: node, within: LoginServiceLimits.nodeTime) {
         try await $0.revoke(policy, message)
       }
     }
   }
 
-  /// Returns the policy's logouts after a marker byte, or nothing if the caller's digest matches.
+  /// Answers a peer's `compare`. The reply is empty if the peer's digest matches. Otherwise it is the byte 1 and the policy's
+  /// logouts, so that an empty set can be told from a match.
   func set(of policy: String, unless digest: [UInt8]) -> [UInt8] {
     load(policy)
-    guard let own = sets[policy], own.digest(at: now) != digest else { return [] }
-    return [1] + own.bytes
+    guard let logouts = sets[policy], logouts.digest(at: now) != digest else { return [] }
+    return [1] + logouts.bytes
   }
 
   /// Synchronises the logout lists of these policies with one control node.
   func compare(_ policies: [String]) async {
     guard let peer = peers.filter(cluster.view.isControlNode).randomElement() else { return }
     for policy in policies {
-      merge(RevokedLogins(), of: policy)
+      dropExpired(of: policy)
       let digest: [UInt8] = sets[policy]?.digest(at: now) ?? []
       let reply: [UInt8]? = try? await cluster.call(LoginActor.self, on: peer, within: LoginServiceLimits.nodeTime) {
         try await $0.revoked(policy, digest)
@@ -85,15 +92,19 @@ actor Logouts {
       guard let reply, !reply.isEmpty else { continue }
       var theirs = RevokedLogins(bytes: Array(reply.dropFirst()))
       merge(theirs, of: policy)
-      await tell(theirs.merge(sets[policy] ?? RevokedLogins(), at: now), of: policy, to: peer)
+      // Merging into a copy of the peer's set yields the logouts that the peer lacks.
+      let missingAtPeer: RevokedLogins = theirs.merge(sets[policy] ?? RevokedLogins(), at: now)
+      await tell(missingAtPeer, of: policy, to: peer)
     }
   }
 
-  /// Saves changed logout lists and drops those of policies not given. Returns the errors by policy.
+  /// Saves the changed logout lists, and returns the errors by policy.
+  ///
+  /// - Parameter policies: the policies that still exist. The saved lists of all others are dropped from memory. Nil keeps all.
   func save(keeping policies: Set<String>? = nil) -> [String: String] {
     for gone in sets.keys where policies?.contains(gone) == false && !unsaved.contains(gone) {
       sets[gone] = nil
-      desk.change { $0.revoked[gone] = nil }
+      sharedState.change { $0.revoked[gone] = nil }
     }
     var problems: [String: String] = sets.filter { $0.value.count >= LoginLimits.revokedMax }.mapValues { set in
       "only the latest \(set.count) logouts are remembered; shorten defaultRefreshTokenTTL"

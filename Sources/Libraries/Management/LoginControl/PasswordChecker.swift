@@ -13,7 +13,7 @@ final class PasswordChecker: Sendable {
     let password: [UInt8]
     let hash: String
     let client: LoginClient
-    let then: @Sendable (LoginAnswer) -> Void
+    let reply: @Sendable (LoginAnswer) -> Void
   }
 
   private struct Work {
@@ -29,6 +29,7 @@ final class PasswordChecker: Sendable {
   /// Caches correct passwords, so that only the first of a page's parallel requests is hashed.
   private let correctPasswords: Mutex<PasswordCache> = Mutex(PasswordCache())
 
+  /// Queues a password, and first drops the policy's checks whose clients have left. `then` gets the answer.
   func check(
     _ password: [UInt8], against hash: String, of login: Login, for client: LoginClient,
     then: @escaping @Sendable (LoginAnswer) -> Void
@@ -38,10 +39,12 @@ final class PasswordChecker: Sendable {
     let (dropped, hasRoom, wasIdle): ([Check], Bool, Bool) = work.withLock { work in
       let dropped: [Check] = work.checks.remove(from: lane) { $0.client.hasLeft }
       guard work.checks.count(in: lane) < LoginServiceLimits.passwordsMax else { return (dropped, false, false) }
-      work.checks.append(Check(password: password, hash: hash, client: client, then: then), to: lane)
-      return (dropped, true, exchange(&work.isIdle, with: false))
+      work.checks.append(Check(password: password, hash: hash, client: client, reply: then), to: lane)
+      let wasIdle: Bool = work.isIdle
+      work.isIdle = false
+      return (dropped, true, wasIdle)
     }
-    for check in dropped { check.then(Self.unwanted) }
+    for check in dropped { check.reply(Self.unwanted) }
     guard hasRoom else { return then(.failed(.unavailable("too many passwords wait to be checked"))) }
     if wasIdle { queue.async { [self] in checkAll() } }
   }
@@ -51,7 +54,7 @@ final class PasswordChecker: Sendable {
       let start: ContinuousClock.Instant = .now
       let result: LoginAnswer = check.client.hasLeft ? Self.unwanted : answer(check.password, check.hash)
       work.withLock { $0.checks.charge(start.duration(to: .now), to: lane) }
-      check.then(result)
+      check.reply(result)
     }
   }
 

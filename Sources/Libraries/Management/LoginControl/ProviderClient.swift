@@ -11,7 +11,7 @@ import Traffic
 /// Talks to OpenID providers. Many users can set their URLs, so addresses are restricted as for JWKS, and no redirect is
 /// followed.
 actor ProviderClient {
-  private struct Known: Sendable {
+  private struct ProviderMetadata: Sendable {
     let provider: OpenIDProvider
     let keys: JSONWebKeySet?
   }
@@ -28,7 +28,7 @@ actor ProviderClient {
 
   private struct Entry {
     let settings: OpenIDLogin
-    var known: Known?
+    var metadata: ProviderMetadata?
     var failure: LoginFailure?
     var due: ContinuousClock.Instant = .now
     var fetch: Task<Void, Never>?
@@ -84,7 +84,7 @@ actor ProviderClient {
   /// Anybody can forge a rejection, so it is only a warning, is not overwritten for a while, and ends at the next successful
   /// login.
   func note(rejection reason: String, of login: Login) {
-    guard histories[login.policy]?.rejection.map({ $0.until <= .now }) ?? true else { return }
+    if let earlier = histories[login.policy]?.rejection, earlier.until > .now { return }
     histories[login.policy]?.rejection = (reason, .now + LoginServiceLimits.rejectionMemory)
   }
 
@@ -96,26 +96,26 @@ actor ProviderClient {
     }
     guard let entry = entries[policy], entry.fetch == nil, entry.due <= .now else { return }
     entries[policy]?.fetch = Task {
-      var known: Known? = entry.known
+      var metadata: ProviderMetadata? = entry.metadata
       var failure: LoginFailure? = nil
-      do throws(LoginFailure) { known = try await self.discover(oidc, for: login) } catch { failure = error }
+      do throws(LoginFailure) { metadata = try await self.discover(oidc, for: login) } catch { failure = error }
       guard entries[policy]?.settings == oidc else { return }
       let pause: Duration = failure == nil ? LoginServiceLimits.providerMemory : LoginServiceLimits.providerPause
-      entries[policy] = Entry(settings: oidc, known: known, failure: failure, due: .now + pause)
+      entries[policy] = Entry(settings: oidc, metadata: metadata, failure: failure, due: .now + pause)
     }
   }
 
-  private func discover(_ oidc: OpenIDLogin, for login: Login) async throws(LoginFailure) -> Known {
+  private func discover(_ oidc: OpenIDLogin, for login: Login) async throws(LoginFailure) -> ProviderMetadata {
     guard let source = try? DocumentSource(issuer: oidc.issuer) else { throw .misconfigured("provider.issuer is too long") }
     let provider = try OpenIDProvider(parsing: try await document(at: source.url, for: login), for: oidc)
     let keys: JSONWebKeySet? = try? JSONWebKeySet(
       parsing: try await document(at: provider.keys, for: login), allowsSecrets: false)
     // Keep the cached keys if the JWKS server fails.
-    let needsNoKeys = provider.signsWithSecret && entries[login.policy]?.known?.keys == nil
+    let needsNoKeys = provider.signsWithSecret && entries[login.policy]?.metadata?.keys == nil
     guard keys != nil || needsNoKeys else {
       throw .unavailable("the provider's keys cannot be read from \(provider.keys)")
     }
-    return Known(provider: provider, keys: keys)
+    return ProviderMetadata(provider: provider, keys: keys)
   }
 
   private func document(at url: HTTPURL, for login: Login) async throws(LoginFailure) -> [UInt8] {
@@ -130,18 +130,20 @@ actor ProviderClient {
   /// The provider's configuration and keys, which are fetched if they are not cached.
   ///
   /// - Parameter isOutdated: if true, they are fetched again even if they are cached, unless a fetch has just failed.
-  private func known(_ login: Login, _ oidc: OpenIDLogin, isOutdated: Bool = false) async throws(LoginFailure) -> Known {
+  private func metadata(_ login: Login, _ oidc: OpenIDLogin, isOutdated: Bool = false) async throws(LoginFailure)
+    -> ProviderMetadata
+  {
     if isOutdated, entries[login.policy]?.failure == nil { entries[login.policy]?.due = .now }
     fetchIfDue(login, oidc)
-    if isOutdated || entries[login.policy]?.known == nil { await entries[login.policy]?.fetch?.value }
-    guard let known = entries[login.policy]?.known else {
+    if isOutdated || entries[login.policy]?.metadata == nil { await entries[login.policy]?.fetch?.value }
+    guard let metadata = entries[login.policy]?.metadata else {
       throw entries[login.policy]?.failure ?? .unavailable("the policy has just changed")
     }
-    return known
+    return metadata
   }
 
   func provider(of login: Login, _ oidc: OpenIDLogin) async throws(LoginFailure) -> OpenIDProvider {
-    try await known(login, oidc).provider
+    try await metadata(login, oidc).provider
   }
 
   /// Exchanges an authorization code or refresh token. Returns the updated session, and the ID token if any.
@@ -218,15 +220,15 @@ actor ProviderClient {
     _ text: String, _ login: Login, _ oidc: OpenIDLogin, _ expected: OpenIDProvider.Expectation
   ) async throws(LoginFailure) -> JSONWebToken {
     guard let token = try? JSONWebToken(parsing: Array(text.utf8)) else { throw .refused("the ID token cannot be read") }
-    var known: Known = try await known(login, oidc)
-    if !known.provider.hasSigned(token, by: known.keys, for: oidc) {
+    var metadata: ProviderMetadata = try await metadata(login, oidc)
+    if !metadata.provider.hasSigned(token, by: metadata.keys, for: oidc) {
       // The provider may have a new key.
-      known = try await self.known(login, oidc, isOutdated: true)
-      guard known.provider.hasSigned(token, by: known.keys, for: oidc) else {
+      metadata = try await self.metadata(login, oidc, isOutdated: true)
+      guard metadata.provider.hasSigned(token, by: metadata.keys, for: oidc) else {
         throw .refused("the ID token has a wrong signature")
       }
     }
-    try known.provider.check(token, for: oidc, expected, at: UInt64(max(0, clock.seconds)))
+    try metadata.provider.check(token, for: oidc, expected, at: UInt64(max(0, clock.seconds)))
     return token
   }
 }

@@ -19,17 +19,18 @@ actor SessionRefresher {
     self.clock = clock
   }
 
+  /// Refreshes a session, or shares the result of a running or recent refresh of the same session.
   func refresh(_ old: LoginSession, of login: Login, _ oidc: OpenIDLogin) async -> Outcome {
     forgetOldResults()
     var session: LoginSession = old
     for _ in 0..<LoginServiceLimits.refreshChainMax {
       let name: [UInt8] = SHA256.hash(Array(login.policy.utf8) + [0] + session.bytes)
-      let known: Task<Outcome, Never>? = refreshes[name]
-      let task: Task<Outcome, Never> = known ?? Task { [session] in await self.call(session, name, login, oidc) }
+      let earlierRefresh: Task<Outcome, Never>? = refreshes[name]
+      let task: Task<Outcome, Never> = earlierRefresh ?? Task { [session] in await self.call(session, name, login, oidc) }
       refreshes[name] = task
       let outcome: Outcome = await task.value
-      // The session in a cached refresh result may itself have expired.
-      guard known != nil, case .success(let next) = outcome, next.expires <= clock.seconds else { return outcome }
+      // The session in a cached refresh result may itself have expired. It is then refreshed in turn.
+      guard earlierRefresh != nil, case .success(let next) = outcome, next.expires <= clock.seconds else { return outcome }
       guard next.ends > clock.seconds else { break }
       session = next
     }
@@ -43,6 +44,7 @@ actor SessionRefresher {
       let subject: String? = session.claims?["sub"]?.string
       outcome = .success(try await providers.trade(grant, for: login, oidc, continuing: session, .subject(subject)).session)
     } catch {
+      // A refusal is final and stays cached. After any other error, the next request tries again.
       guard case .refused = error else {
         refreshes[name] = nil
         return .failure(error)

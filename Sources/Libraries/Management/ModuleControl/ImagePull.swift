@@ -54,12 +54,14 @@ struct ImagePull {
     self.fetcher = fetcher
   }
 
+  /// Fetches the manifest, by way of the index if the image has one, and then the layer with the module.
   mutating func layer() async throws -> [UInt8] {
     let first = try await get("manifests", image.version, bytesMax: ModuleLimits.document.bytes)
     var manifest = try JSONValue(parsing: first, limits: ModuleLimits.document)
     // An index also lists attestations, with the platform `unknown`.
     let entry = manifest["manifests"]?.array?.first { $0["platform"]?["os"]?.string != "unknown" }
     let chosen = try entry.map { try Self.digest(of: $0) }
+    // The configured digest may be that of the index's chosen entry, or that of the first document itself.
     if let expected = source.sha256, chosen != Self.digestPrefix + expected {
       try first.check(digest: expected, of: "the manifest")
     }
@@ -104,6 +106,7 @@ struct ImagePull {
     throw WasmError("the registry answered with \(response.status)\(advice)")
   }
 
+  /// The `Authorization` header for a registry's challenge: a stored token, Basic credentials, or a token from the named realm.
   private func answer(_ challenge: String, of registry: HTTPURL) async throws -> [HTTPField] {
     func parameter(_ name: String) -> Substring? {
       challenge.firstRange(of: "\(name)=\"").map { challenge[$0.upperBound...].prefix { $0 != "\"" } }

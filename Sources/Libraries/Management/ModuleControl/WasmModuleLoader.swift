@@ -82,6 +82,7 @@ public actor WasmModuleLoader {
     return files.part(source.key, at: offset) ?? ModulePart(hasFailed: loaded[source] != nil)
   }
 
+  /// Tries to load the module until that succeeds, and reports each new reason for a failure.
   private func keep(_ source: ModuleSource) async {
     var backoff = ModuleLimits.backoff
     var lastReason = ""
@@ -119,15 +120,17 @@ public actor WasmModuleLoader {
     _ = try Wasmtime.load()
     let key = source.key
     if let module = try? await onQueue({ [files] in try files.load(key) }) { return module }
-    let passed = try await fromPeers(source)
-    if passed == nil, source.lacksCredentials { throw WasmError("no control node has it, and only those have its pull Secret") }
-    let packed = if let passed { passed } else { try await fetcher.fetch(source) }
+    let peerCopy = try await fromPeers(source)
+    if peerCopy == nil, source.lacksCredentials {
+      throw WasmError("no control node has it, and only those have its pull Secret")
+    }
+    let packed = if let peerCopy { peerCopy } else { try await fetcher.fetch(source) }
     let module = try await onQueue { [files] in
       let bytes = try ModuleArchive.unpack(packed)
       if source.scheme != "oci", let expected = source.sha256 { try bytes.check(digest: expected, of: "the module") }
       return try files.compileAndKeep(bytes, as: key)
     }
-    tell(.good("loaded the module \(source.shownURL) from \(passed == nil ? "its origin" : "another node")"))
+    tell(.good("loaded the module \(source.shownURL) from \(peerCopy == nil ? "its origin" : "another node")"))
     return module
   }
 
@@ -139,16 +142,18 @@ public actor WasmModuleLoader {
 
   /// Gets the module from another node. Returns nil if this node should fetch it from the origin itself.
   private func fromPeers(_ source: ModuleSource) async throws -> [UInt8]? {
-    let own = cluster.local.name
+    let localName = cluster.local.name
     let deadline = ContinuousClock.now + ModuleLimits.peerWait
     guard !cluster.isWorker || source.lacksCredentials else { return nil }
     waiting: while ContinuousClock.now < deadline {
-      for node in cluster.view.members.filter(\.state.isLive).map(\.name).sorted() where node != own {
+      for node in cluster.view.members.filter(\.state.isLive).map(\.name).sorted() where node != localName {
         guard cluster.view.isControlNode(node),
           let whole = try? await download(source, from: node)
         else { continue }
         if whole.digest != nil { return whole.bytes }
-        if node < own || source.lacksCredentials, !whole.hasFailed {
+        // The peer has no copy yet. Wait for one if it is the peer's turn to fetch, or this node cannot fetch at all.
+        let dependsOnPeer: Bool = node < localName || source.lacksCredentials
+        if dependsOnPeer, !whole.hasFailed {
           try await Task.sleep(for: ModuleLimits.peerPause)
           continue waiting
         }
@@ -158,6 +163,7 @@ public actor WasmModuleLoader {
     return nil
   }
 
+  /// Fetches a peer's copy part by part. The result has no digest if the peer has no copy.
   private func download(_ source: ModuleSource, from node: NodeName) async throws -> ModulePart {
     var bytes: [UInt8] = []
     while bytes.count <= ModuleLimits.bytes {

@@ -72,12 +72,13 @@ public distributed actor RateLimitActor: MeshActor {
           .node(caller.node), mayNot: "borrow from this rate limit", needs: "a grant for a namespace that the limit applies to")
       )
     }
-    var own = ask
-    own.borrower = nil
-    own.lent = 0
-    return own
+    var restricted = ask
+    restricted.borrower = nil
+    restricted.lent = 0
+    return restricted
   }
 
+  /// Lends from this node's ledger. If other nodes hold the quota, it recalls their unused part and tries once more.
   private func lendHere(_ ask: QuotaRequest, to node: NodeName, among nodes: [NodeName]) async -> RateLimitLoan {
     let first = ledgers.lend(ask, to: node, among: nodes.count, at: now)
     if case .recall(let holders) = first {
@@ -85,6 +86,7 @@ public distributed actor RateLimitActor: MeshActor {
         ledgers.takeBack(returned.value, of: ask.budget, from: returned.key, at: now)
       }
     }
+    // The first attempt has already booked the credit.
     var again = ask
     again.credit = 0
     let answer =

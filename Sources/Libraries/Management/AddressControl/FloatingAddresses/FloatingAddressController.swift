@@ -32,30 +32,33 @@ package actor FloatingAddressController: NodeComponent {
 
   package func run() async { await Reconciler(cluster, on: [.objects, .trust]).run { await reconcile() } }
 
+  /// Publishes a claim for each floating address that has appeared on this host, and withdraws it once the address is gone.
   private func reconcile() async -> Reconciler.Next {
     claims.follow(cluster.view)
     let local = cluster.local
     let allowed = claims.allowed
-    let own = Set(local.hosts.all + local.listenHosts.all)
-    let candidates = allowed.ranges.isEmpty ? [] : hostAddresses().subtracting(own)
+    let nodeAddresses = Set(local.hosts.all + local.listenHosts.all)
+    let candidates = allowed.ranges.isEmpty ? [] : hostAddresses().subtracting(nodeAddresses)
     let found = candidates.sorted().filter {
       allowed.allows($0, onWorkerNode: cluster.isWorker ? local.name.string : nil)
     }
     excess = max(0, found.count - Self.addressesMax)
-    let held = Set(found.prefix(Self.addressesMax))
+    let present = Set(found.prefix(Self.addressesMax))
     // The previous process's registry entries stay in effect for a few seconds after a reload.
     let claimed = claims.byAddress.compactMapValues { $0.first { $0.node == local.name }?.since }
     // Keep an existing claim's timestamp: a newer one would take the calls from another host that also has the address.
     let now = cluster.clock.milliseconds()
-    let entries: [(String, [UInt8]?)] =
-      published.union(claimed.keys).subtracting(held).map { ($0, nil) }
-      + held.subtracting(published).map { ($0, FloatingClaims.body(since: claimed[$0] ?? now)) }
+    let newClaims: [(String, [UInt8]?)] = present.subtracting(published).map {
+      ($0, FloatingClaims.body(since: claimed[$0] ?? now))
+    }
+    let withdrawals: [(String, [UInt8]?)] = published.union(claimed.keys).subtracting(present).map { ($0, nil) }
+    let entries: [(String, [UInt8]?)] = withdrawals + newClaims
     do {
       if !entries.isEmpty {
         try await publish(entries.map { (RegistryKey(owner: local.name, kind: .floatingAddress, namespace: "", name: $0), $1) })
       }
     } catch { return .retry(atLatest: .seconds(1)) }
-    published = held
+    published = present
     return allowed.ranges.isEmpty ? .never : .after(Self.interval)
   }
 

@@ -56,6 +56,7 @@ package actor VIPController: NodeComponent {
   private var lacksPrivileges: Bool = false
   private var reasonNotReady: String?
   private var workersAskedAt: Instant?
+  /// From then on, the elections stop waiting for the registry to synchronise.
   private var informedAt: Instant = .distantFuture
   private var published: [VIPClaim] = []
   private var timer: TimerToken?
@@ -148,11 +149,11 @@ package actor VIPController: NodeComponent {
   private func shutDown() {
     mode = .closed
     posts = []
-    rest()
+    releaseResources()
   }
 
   /// Releases the tasks, sockets and timer, which are needed only while there is a VIP.
-  private func rest() {
+  private func releaseResources() {
     for task in exchange(&watchers, with: []) { task.cancel() }
     for port in exchange(&ports, with: [:]).values { port.close() }
     if let timer = timer.take() { loop.cancel(timer) }
@@ -162,13 +163,14 @@ package actor VIPController: NodeComponent {
 
   // MARK: Inputs
 
+  /// Keeps one `Post` for each VIP that a gateway on this node serves, and gives up the other VIPs.
   private func takeEntries() {
     guard mode == .running else { return }
-    var known = Dictionary(posts.map { ($0.entry.address, $0) }) { first, _ in first }
+    var unmatchedPosts = Dictionary(posts.map { ($0.entry.address, $0) }) { first, _ in first }
     var hasNew = false
     posts = []
     for entry in addresses.entries where entry.openPorts > 0 || entry.portFailure != nil {
-      if let post = known.removeValue(forKey: entry.address) {
+      if let post = unmatchedPosts.removeValue(forKey: entry.address) {
         post.entry = entry
         posts.append(post)
         continue
@@ -178,12 +180,12 @@ package actor VIPController: NodeComponent {
       let election = VIPElection(address: entry.address.bytes, local: cluster.local.name, asksLink: asksLink, at: loop.now)
       posts.append(Post(entry, election))
     }
-    for post in known.values {
+    for post in unmatchedPosts.values {
       act(on: post) { election, _, effects in election.giveUp(because: "no gateway here serves it any more", into: &effects) }
     }
     guard !posts.isEmpty else {
       publish()
-      return rest()
+      return releaseResources()
     }
     if hasNew { surveyHost() }
     if watchers.isEmpty {
@@ -203,6 +205,7 @@ package actor VIPController: NodeComponent {
     }
   }
 
+  /// Checks that the proxy threads respond. `workersAskedAt` stays set until they have.
   private func askWorkers() {
     guard workersAskedAt == nil else { return }
     workersAskedAt = EventLoop.monotonicNow()
@@ -251,6 +254,7 @@ package actor VIPController: NodeComponent {
     step()
   }
 
+  /// The interface that already has the VIP as a temporary address, as the previous process leaves it after a reload.
   private func inheritedInterface(of post: Post) -> UInt32? {
     let bytes = post.entry.address.bytes
     return interfaces.first { $0.addresses.contains { $0.isTransient && $0.block.address == bytes } }?.index
@@ -274,8 +278,8 @@ package actor VIPController: NodeComponent {
       return .unable("it is the address of node \(member.name)")
     }
     do throws(InterfaceChoice.Obstacle) {
-      let own = surroundings.hook == nil ? nil : IPAddress(local.listenHost)
-      post.interface = try InterfaceChoice.interface(for: entry.address, named: names, among: interfaces, orThatOf: own)
+      let nodeAddress = surroundings.hook == nil ? nil : IPAddress(local.listenHost)
+      post.interface = try InterfaceChoice.interface(for: entry.address, named: names, among: interfaces, orThatOf: nodeAddress)
     } catch { return .unable(error.reason) }
     if let obstacle = openPort(for: post) { return .unable(obstacle) }
     if let refusal = post.refusal, now < refusal.until { return .unable(refusal.reason) }
@@ -305,12 +309,13 @@ package actor VIPController: NodeComponent {
   }
 
   private func portBecameReadable() {
-    let (hasNews, isDrained) = readPorts()
-    if hasNews || !isDrained { step() }
+    let (hasHeardOfVIP, isDrained) = readPorts()
+    if hasHeardOfVIP || !isDrained { step() }
   }
 
-  private func readPorts() -> (hasNews: Bool, isDrained: Bool) {
-    var hasNews = false
+  /// Passes the received packets about VIPs to their elections. `isDrained` is false if a socket has more to read.
+  private func readPorts() -> (hasHeardOfVIP: Bool, isDrained: Bool) {
+    var hasHeardOfVIP = false
     var isDrained = true
     for (key, port) in ports {
       let received = port.receive()
@@ -321,13 +326,14 @@ package actor VIPController: NodeComponent {
           let post = posts.first(where: { $0.entry.address == address && $0.portKey == key }),
           !interfaces.contains(where: { $0.hardware == sender })
         else { continue }
-        hasNews = true
+        hasHeardOfVIP = true
         act(on: post) { election, now, effects in election.heard(packet.kind, from: sender, at: now, into: &effects) }
       }
     }
-    return (hasNews, isDrained)
+    return (hasHeardOfVIP, isDrained)
   }
 
+  /// Updates each election, publishes the claims, and sets the timer for the next deadline.
   private func step() {
     // Read the sockets first, so that an unread reply does not count as an unanswered probe.
     let isDrained = readPorts().isDrained
@@ -348,6 +354,7 @@ package actor VIPController: NodeComponent {
 
   // MARK: Effects
 
+  /// Lets the election decide, and carries out its effects. If one fails, this node cannot hold the VIP for a while.
   private func act(on post: Post, _ decide: (inout VIPElection, Instant, inout [VIPElection.Effect]) -> Void) {
     var effects: [VIPElection.Effect] = []
     decide(&post.election, EventLoop.monotonicNow(), &effects)

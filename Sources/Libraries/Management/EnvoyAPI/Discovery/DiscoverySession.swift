@@ -41,7 +41,8 @@ struct DiscoverySession {
   private mutating func response(_ type: ResourceType, from source: some ResourceSource) -> [UInt8]? {
     let referrers: [ResourceType] = [.listener, .routes]
     if referrers.contains(type), subscriptions[.cluster]?.isAwaitingReply == true { return nil }
-    // A client that reconnects asks for clusters before it asks for the routes that it has.
+    // Clusters may be removed only once the client's listeners and routes are settled. A client that reconnects asks for
+    // clusters first, so a type that it has not asked for yet counts as settled only if there are no such resources.
     let mayRemove = type != .cluster || referrers.allSatisfy { subscriptions[$0]?.isSettled ?? source.all($0).isEmpty }
     let nonce = "\(responseCount + 1)"
     let isDelta = isDelta

@@ -10,10 +10,11 @@ struct Subscription {
 
   let type: ResourceType
   private var isWildcard = false
-  private var isNew = true
+  private var isFirstRequest = true
   private var names: Set<String> = []
   /// The resource names that the next response must cover.
   private var unanswered: Set<String> = []
+  /// The resources that the client has, by name.
   private(set) var held: [String: Resource] = [:]
   /// Rejected versions of resources that fail closed: they are taken away until there is another version.
   private var withheld: [String: String] = [:]
@@ -34,6 +35,7 @@ struct Subscription {
 
   // MARK: Requests
 
+  /// Takes the request's ACK or NACK, and then its names: all of them (state of the world), or the changes (delta).
   mutating func receive(_ request: DiscoveryRequest) {
     if let sent = outstanding, sent.nonce == request.nonce {
       outstanding = nil
@@ -42,20 +44,22 @@ struct Subscription {
     switch request.names {
     case .all(let list):
       // An empty list is a wildcard subscription only if the client has never named a resource.
-      if list.isEmpty, isNew || (isWildcard && names.isEmpty) {
+      let hasNamedNothing: Bool = isFirstRequest || (isWildcard && names.isEmpty)
+      if list.isEmpty, hasNamedNothing {
         isWildcard = type.isListedInFull
       } else {
         let wanted = Set(list)
         let current = isWildcard ? names.union(["*"]) : names
         if wanted != current { change(adding: wanted.subtracting(current), dropping: current.subtracting(wanted)) }
       }
-      if isNew, request.hasVersion { for name in names { held[name] = Resource(reported: name, version: "") } }
-    case .changes(let subscribe, let unsubscribe, let known):
-      if isNew, subscribe.isEmpty { isWildcard = type.isListedInFull }
+      // A first request with a version comes from a client that has reconnected, and has these resources in unknown versions.
+      if isFirstRequest, request.hasVersion { for name in names { held[name] = Resource(reported: name, version: "") } }
+    case .changes(let subscribe, let unsubscribe, let clientVersions):
+      if isFirstRequest, subscribe.isEmpty { isWildcard = type.isListedInFull }
       change(adding: Set(subscribe), dropping: Set(unsubscribe))
-      if isNew { for (name, version) in known { held[name] = Resource(reported: name, version: version) } }
+      if isFirstRequest { for (name, version) in clientVersions { held[name] = Resource(reported: name, version: version) } }
     }
-    isNew = false
+    isFirstRequest = false
     // Clients do not reply to responses of a type that they no longer watch.
     if !isWildcard, names.isEmpty {
       outstanding = nil
@@ -85,11 +89,14 @@ struct Subscription {
 
   private mutating func accept(_ resources: [Resource], _ revision: UInt64) {
     acceptedRevision = revision
+    // The rejection ends when the client accepts a new version of a rejected resource.
+    // A fail-closed replacement does not count.
     if let rejected = rejection?.names, resources.contains(where: { rejected.contains($0.name) && withheld[$0.name] == nil }) {
       rejection = nil
     }
   }
 
+  /// Blames the resources that the client's message names, or else all of the response, and withholds those that fail closed.
   private mutating func reject(_ resources: [Resource], _ reason: String) {
     let named = resources.filter { reason.contains($0.name) }
     let culprits = named.isEmpty ? resources : named
@@ -118,8 +125,10 @@ struct Subscription {
     var update = Update()
     for resource in wanted {
       let old = held[resource.name]
-      if old?.version != resource.version { update.changed.append(resource) } else if old?.body != nil { continue }
-      held[resource.name] = resource
+      let hasChanged: Bool = old?.version != resource.version
+      if hasChanged { update.changed.append(resource) }
+      // A resource that the client only reported has no body here, and is replaced even if its version is current.
+      if hasChanged || old?.body == nil { held[resource.name] = resource }
     }
     let gone = held.count == wanted.count ? [] : Set(held.keys).subtracting(wanted.map(\.name)).sorted()
     isStale = !mayRemove && !gone.isEmpty
@@ -127,6 +136,7 @@ struct Subscription {
       for name in gone { held[name] = nil }
       if isDelta || type.isListedInFull { update.removed = gone }
     }
+    // A delta client learns that a name does not exist by seeing it among the removed ones.
     if isDelta { update.removed += unanswered.filter { held[$0] == nil }.subtracting(gone).sorted() }
     guard owesResponse || !update.changed.isEmpty || !update.removed.isEmpty else { return nil }
     // Share the storage of identical names among all clients.
@@ -137,6 +147,8 @@ struct Subscription {
     return update
   }
 
+  /// The resources that the client should have now, with rejected ones replaced or left out. It also stops withholding
+  /// resources whose version has changed.
   private mutating func wanted(from source: some ResourceSource) -> [Resource] {
     var found = isWildcard ? source.all(type) : []
     let further = isWildcard && !names.isEmpty ? names.subtracting(found.map(\.name)) : names

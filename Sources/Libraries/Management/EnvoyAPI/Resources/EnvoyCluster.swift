@@ -22,8 +22,9 @@ struct EnvoyCluster {
     self.cluster = cluster
     self.form = form
     self.snapshot = snapshot
-    let mayLeave = !snapshot.guardsEgress(of: cluster) && !cluster.tls.isIstioMutual
-    endpoints = cluster.endpoints.filter { $0.mesh == nil ? mayLeave : !cluster.tls.isOrigination }
+    let mayCallOutside = !snapshot.guardsEgress(of: cluster) && !cluster.tls.isIstioMutual
+    let mayCallMesh = !cluster.tls.isOrigination
+    endpoints = cluster.endpoints.filter { $0.mesh == nil ? mayCallOutside : mayCallMesh }
     if endpoints.count < cluster.endpoints.count || cluster.discovery == .originalDestination {
       limitation = "\(cluster.name): endpoints that need a node for their policies, TLS or address are left out"
     }

@@ -7,7 +7,7 @@ extension EnvoyListeners {
 
   mutating func addGateway(_ servers: [GatewayListener]) {
     if let port = workload.ports.first?.port { addReadiness(port: port) }
-    for (place, own) in Dictionary(grouping: servers, by: \.place) { addPort(place, own) }
+    for (place, serversOfPort) in Dictionary(grouping: servers, by: \.place) { addPort(place, serversOfPort) }
   }
 
   /// Answers health checks of the node and of load balancers.
@@ -20,18 +20,18 @@ extension EnvoyListeners {
     listeners.append(Resource("readiness", Self.listener("readiness", on: V3.Address(workload.address, port: port), [chain])))
   }
 
-  private mutating func addPort(_ place: GatewayBinding, _ own: [GatewayListener]) {
+  private mutating func addPort(_ place: GatewayBinding, _ serversOfPort: [GatewayListener]) {
     let host = place.bind ?? workload.address
     let name = "gateway[\(authority(host, place.port))]"
-    let servers = own.flatMap { server in
-      self.servers(server, on: name, neighbours: own.filter { $0.server != server.server }.flatMap(\.serverNames))
+    let servers = serversOfPort.flatMap { server in
+      self.servers(server, on: name, neighbours: serversOfPort.filter { $0.server != server.server }.flatMap(\.serverNames))
     }
     var listener = Self.listener(name, on: V3.Address(host, port: place.port), Self.chains(servers))
     if listener.filterChains.isEmpty { listener.filterChains = [V3.FilterChain()] }
     if snapshot.settings.proxy.expectsProxyProtocol {
       listener.listenerFilters = [V3.ListenerFilter("envoy.filters.listener.proxy_protocol", V3.ProxyProtocol().packed)]
     }
-    if own.contains(where: \.role.isTLS) { listener.listenerFilters.append(Self.tlsInspector) }
+    if serversOfPort.contains(where: \.role.isTLS) { listener.listenerFilters.append(Self.tlsInspector) }
     listeners.append(Resource(name, listener, onRejection: .remove))
   }
 
@@ -75,7 +75,7 @@ extension EnvoyListeners {
     }
   }
 
-  /// A chain without filters closes its connections.
+  /// The chain with TLS termination. If certificates are missing, it is a chain without filters, which closes its connections.
   private mutating func secured(_ plain: V3.FilterChain, _ tls: ServerTLS, named name: String, protocols: [String])
     -> V3.FilterChain
   {

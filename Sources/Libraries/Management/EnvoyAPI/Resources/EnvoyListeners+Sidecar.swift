@@ -51,6 +51,7 @@ extension EnvoyListeners {
       return [opaque, inboundChain(port.port, "h2", [inboundManager([Self.tunnel(to: application)], policies.tunnel)])]
     }
     var routes = [inboundRoute(to: application)]
+    // On a port without a declared protocol, gRPC calls get a route of their own, which reaches the application by HTTP/2.
     if declared == .auto, !port.protocol.isHTTP2 {
       routes.insert(inboundRoute(to: addApplication(port: position, speaking: .http2)), at: 0)
       routes[0].match.grpc = .init()
@@ -93,11 +94,13 @@ extension EnvoyListeners {
   /// - Returns: the name of the cluster.
   private mutating func addApplication(port position: Int, speaking spoken: UpstreamProtocol) -> String {
     let port = workload.ports[position].port
-    let written = (workload.inbound.indices.contains(position) ? workload.inbound[position] : nil).map { snapshot.inbound[$0] }
-    let place = written?.endpoints.first
+    let inboundSettings = (workload.inbound.indices.contains(position) ? workload.inbound[position] : nil).map {
+      snapshot.inbound[$0]
+    }
+    let place = inboundSettings?.endpoints.first
     let name = "\(Self.inboundPrefix)\(port)||\(spoken == .http2 ? "h2" : "")"
     let address = V3.Address(place?.address ?? workload.address, port: place?.port ?? port)
-    clusters.append(V3.Cluster(name, at: address, speaking: spoken, within: written?.connectionPool ?? .init()))
+    clusters.append(V3.Cluster(name, at: address, speaking: spoken, within: inboundSettings?.connectionPool ?? .init()))
     return name
   }
 

@@ -18,6 +18,7 @@ struct EnvoyRoute {
   private var snapshot: MeshSnapshot { translation.snapshot }
 
   var messages: [V3.Route] {
+    // A port without a declared protocol needs a separate route for gRPC calls, whose cluster speaks HTTP/2.
     let hasUndeclaredPort = route.destinations.compactMap(\.cluster).contains { snapshot.clusters[$0].protocol == .auto }
     return route.alternatives.flatMap { match in
       (hasUndeclaredPort ? [message(match, onlyGRPC: true)] : []) + [message(match, onlyGRPC: false)]
@@ -69,6 +70,7 @@ struct EnvoyRoute {
         if field.match == .present { $0.presentMatch = true } else { $0.stringMatch = V3.StringMatcher(field.match) }
       }
     }
+    // A condition on a JWT claim is matched against the metadata of the verified token, not against a header.
     for (fields, isInverted) in [(match.headers, false), (match.withoutHeaders, true)] {
       for field in fields where !field.claim.isEmpty {
         let scalar: ValueMatch? =

@@ -21,14 +21,16 @@ struct EnvoyRouteTables {
     for port in table.portsOfClients where port.port != OtherPorts.number {
       for (host, names) in zip(port.virtualHosts, Self.domains(of: port)) where !names.isEmpty {
         let domains = names.map { "\($0):\(port.port)" } + (port.port == 80 ? names.filter { $0 != "*" } : [])
-        let own = host.compiled.routes
-        let routes = own.contains(where: needsNode) ? toNode : [tunnel] + messages(own, port: port.port)
+        let hostRoutes = host.compiled.routes
+        let routes = hostRoutes.contains(where: needsNode) ? toNode : [tunnel] + messages(hostRoutes, port: port.port)
         hosts.append(virtualHost(host.name, domains, routes))
       }
     }
     return Self.configuration(Self.outboundName, hosts + [V3.VirtualHost("other", domains: ["*"], routes: toNode)])
   }
 
+  /// Whether the route uses something that only the node's proxy can do: authorizers, sessions, original destinations, egress
+  /// policies, or TLS origination to a service of the mesh.
   private func needsNode(_ route: Route) -> Bool {
     if route.hasAuthorizers || route.session != nil { return true }
     return (route.destinations.compactMap(\.cluster) + route.mirrors.compactMap(\.cluster)).contains { index in

@@ -77,17 +77,18 @@ enum EnvoyTLS {
 
   /// The TLS context of a gateway server with its own certificates; nil if it has none, or cannot verify clients.
   static func server(_ tls: ServerTLS, named name: String, secrets: inout [V3.Secret]) -> V3.DownstreamTlsContext? {
-    let own = tls.sources.enumerated().compactMap { index, source -> V3.Secret? in
+    let certificates = tls.sources.enumerated().compactMap { index, source -> V3.Secret? in
       switch source {
       case .files(let chain, let key): secret("\(name)/\(index)", .init(path: chain), .init(path: key))
       case .material(let chain, let key): secret("\(name)/\(index)", .init(pem: chain), .init(pem: key))
       case .workload, .missing: nil
       }
     }
-    guard !own.isEmpty, tls.clientCertificate == .notAsked || tls.authorities != nil else { return nil }
-    secrets += own
+    let lacksClientAuthorities: Bool = tls.clientCertificate != .notAsked && tls.authorities == nil
+    guard !certificates.isEmpty, !lacksClientAuthorities else { return nil }
+    secrets += certificates
     var common = V3.CommonTlsContext()
-    common.tlsCertificateSdsSecretConfigs = own.map { reference($0.name) }
+    common.tlsCertificateSdsSecretConfigs = certificates.map { reference($0.name) }
     common.tlsParams.tlsMinimumProtocolVersion = tls.minimum == .tls13 ? .tlsv13 : .tlsv12
     common.tlsParams.tlsMaximumProtocolVersion = tls.maximum == .tls13 ? .tlsv13 : .tlsv12
     common.tlsParams.cipherSuites = tls.cipherSuites

@@ -23,6 +23,7 @@ struct EndpointLayers {
   func endpoints(ofLayer layer: Int) -> [Endpoint] {
     byAddress.map { group in
       let position = layer % group.count
+      // The number of layers `k` below `count` with `k % group.count == position`.
       let appearances = (count - position + group.count - 1) / group.count
       var endpoint = group[position]
       endpoint.weight = UInt32(clamping: max(1, Int(endpoint.weight) * Self.weightScale / appearances))

@@ -42,6 +42,7 @@ final class GRPCResources: ResourceSource {
     }
   }
 
+  /// Looks up `CLUSTER` or `CLUSTER#LAYER` among the clusters that the workload's routes lead to.
   private func cluster(_ name: String) -> SharedResources.ClusterResources? {
     let base = name.prefix { $0 != ClusterReference.layerSeparator }
     guard let index = shared.destinations(ofTable: workload.outbound)[String(base)] else { return nil }

@@ -18,6 +18,7 @@ struct PolicyFilters {
   private var isAmbiguous = false
 
   private static let rbacNamespace = "envoy.filters.http.rbac"
+  /// An ALLOW list without policies admits nobody.
   private static var denyAll: V3.RBAC { V3.RBAC { $0.action = .allow } }
   static var denyingAll: [V3.HttpFilter] { http([denyAll]) }
 
@@ -30,8 +31,8 @@ struct PolicyFilters {
     port = workload.ports[position].port
     let service = workload.services.indices.contains(position) ? workload.services[position] : nil
     let isShared = workload.sharedPorts[workload.ports[position].port] != nil
-    let own = service.flatMap { isShared ? nil : workload.accessByService[$0] }
-    access = own ?? workload.accessByService[AccessPolicies.otherServices] ?? workload.access
+    let accessOfService = service.flatMap { isShared ? nil : workload.accessByService[$0] }
+    access = accessOfService ?? workload.accessByService[AccessPolicies.otherServices] ?? workload.access
     extensions = workload.filters.filter { $0.appliesToServer(port: workload.ports[position].port, service: nil) }
     let places = [true, false].map { PatchedRoute.Place(inbound: workload.ports[position].port, isTLS: $0) }
     patched = workload.patches.map { patches in places.map { PatchedRoute(patches, at: $0) } } ?? []
@@ -42,7 +43,8 @@ struct PolicyFilters {
     enforcer = .gateway
     self.translation = translation
     let bound = AddressForm.parse(listener.bind ?? workload.address)
-    let isDestinationKnown = bound?.contains { $0 != 0 } == true && !translation.snapshot.settings.proxy.expectsProxyProtocol
+    let isBoundToOneAddress: Bool = bound?.contains { $0 != 0 } == true
+    let isDestinationKnown = isBoundToOneAddress && !translation.snapshot.settings.proxy.expectsProxyProtocol
     address = isDestinationKnown ? bound : nil
     port = listener.port
     access = listener.access
@@ -58,6 +60,7 @@ struct PolicyFilters {
     extensions.first { $0.filter.isNetwork == isNetwork && $0.filter.failStrategy != .open }?.filter.name
   }
 
+  /// The local rate limits of the first entry of `patched`, which at a workload is the one for mutual TLS.
   private var localLimits: [LocalRateLimit] {
     patched.prefix(1).flatMap { route in route.filters.filter(\.isEnabled).compactMap { route.localLimit(of: $0)?.limit } }
   }

@@ -57,6 +57,7 @@ struct RBACRules {
   }
 
   private func principal(_ test: AttributeTest, of rule: AuthorizationRule) -> V3.Principal {
+    // Match the items of a comma-separated header only where a match leads to a denial, so that a list cannot gain access.
     let wanted = test.any.compactMap { principal(test.attribute, $0, inLists: !allows) }
     let excluded = test.none.compactMap { principal(test.attribute, $0, inLists: allows) }
     guard wanted.count == test.any.count, excluded.count == test.none.count else {
@@ -137,7 +138,7 @@ struct RBACRules {
     return V3.Principal { $0.sourcedMetadata.metadataMatcher = TokenFilter.claim(path, matcher(value), or: scalar) }
   }
 
-  /// `issuer/subject`, either of which may have slashes itself.
+  /// Matches `issuer/subject`. Either part may have slashes itself, so the value is tried with a split at each of its slashes.
   private func requestPrincipal(_ value: ValueMatch) -> V3.Principal? {
     func token(_ issuer: ValueMatch, _ subject: ValueMatch) -> V3.Principal {
       .allOf([claim(["iss"], issuer), claim(["sub"], subject)])

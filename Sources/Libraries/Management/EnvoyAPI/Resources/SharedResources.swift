@@ -45,10 +45,13 @@ final class Translation {
 
   func note(_ limitation: String) { limitations.insert(limitation) }
 
+  /// Notes the workload's plug-ins and EnvoyFilter patches that an xDS client does not get, or gets only in part.
   func noteFilters(of workload: LocalWorkload) {
     for binding in workload.filters { note("\(binding.filter.name) runs only for calls that pass the node's proxy") }
     let partial = (workload.patches?.filters ?? []).filter { filter in
-      !filter.effects.isEmpty && filter.effects.code.isEmpty && filter.effects[LocalRateLimit.self]?.descriptors.isEmpty != true
+      // A local rate limit without descriptors is translated in full.
+      let isPlainLocalLimit: Bool = filter.effects[LocalRateLimit.self]?.descriptors.isEmpty == true
+      return !filter.effects.isEmpty && filter.effects.code.isEmpty && !isPlainLocalLimit
     }
     for patch in (workload.patches?.routes.map(\.id) ?? []) + partial.map(\.id) {
       note("\(patch) holds in full only for calls that pass the node's proxy")
@@ -78,6 +81,7 @@ final class SharedResources {
 
   init(_ snapshot: MeshSnapshot, after old: SharedResources?) {
     self.snapshot = snapshot
+    // Unchanged clusters can be reused while the settings and egress policies stay. Routes also depend on objects and services.
     guard let old, old.snapshot.settings == snapshot.settings, old.snapshot.leaving == snapshot.leaving else { return }
     clusters = old.clusters.filter { snapshot.clusters.shares($0.key.index, with: old.snapshot.clusters) }
     guard old.snapshot.revision == snapshot.revision, old.snapshot.sharing == snapshot.sharing,

@@ -64,8 +64,13 @@ struct TokenFilter {
     }
     guard rules.contains(where: \.isRequired) else { return optional(providers) }
     // Policies see the payload of the last provider, so the first required rule has to come last.
-    let ruled = zip(rules, providers)
-    let all = ruled.filter { !$0.0.isRequired }.map { optional([$0.1]) } + ruled.filter(\.0.isRequired).map(\.1).reversed()
+    let optionalProviders: [V3.JwtRequirement] = zip(rules, providers).compactMap { rule, provider in
+      rule.isRequired ? nil : optional([provider])
+    }
+    let requiredProviders: [V3.JwtRequirement] = zip(rules, providers).compactMap { rule, provider in
+      rule.isRequired ? provider : nil
+    }
+    let all: [V3.JwtRequirement] = optionalProviders + requiredProviders.reversed()
     return all.count == 1 ? all[0] : V3.JwtRequirement { $0.requiresAll.requirements = all }
   }
 

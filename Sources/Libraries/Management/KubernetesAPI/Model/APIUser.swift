@@ -56,8 +56,10 @@ public struct APIUser: Hashable, Sendable {
   /// Filters findings for this user. A team learns that objects in other namespaces block its change, but no details.
   func visible(_ findings: [Finding]) -> [Finding] {
     findings.compactMap { finding in
+      // A finding names its object as `Kind namespace/name`, or as `Kind name` if it has no namespace.
       let parts = (finding.object.split(separator: " ").last ?? "").split(separator: "/")
-      guard isTeam, parts.count == 2, !namespaces.contains(String(parts[0])) else { return finding }
+      let isOfOtherNamespace: Bool = parts.count == 2 && !namespaces.contains(String(parts[0]))
+      guard isTeam, isOfOtherNamespace else { return finding }
       guard finding.severity == .error else { return nil }
       return Finding(
         severity: .error, code: finding.code, reason: "an object of another namespace stands in the way",

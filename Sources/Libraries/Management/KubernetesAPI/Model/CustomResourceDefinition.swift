@@ -21,8 +21,10 @@ struct CustomResourceDefinition {
     let kind = names.string(at: "kind")
     // Of Envoy Gateway's and cert-manager's kinds only some are built in.
     let isWholeGroup = group != ObjectKind.backendTrafficPolicy.group && group != CertManager.group
-    return Catalog.builtIn.contains {
-      $0.group == group && (($0.isExtension && isWholeGroup) || $0.plural == plural || $0.kind == kind)
+    return Catalog.builtIn.contains { builtIn in
+      guard builtIn.group == group else { return false }
+      let claimsGroup: Bool = builtIn.isExtension && isWholeGroup
+      return claimsGroup || builtIn.plural == plural || builtIn.kind == kind
     }
   }
 
@@ -33,6 +35,8 @@ struct CustomResourceDefinition {
     return "its conversion webhook is not called, so only the version with storage: true is served"
   }
 
+  /// The resource that the definition describes. Its status subresource, columns and list keys come from the preferred version,
+  /// which is the storage version if that is served.
   func resource(writtenAt index: LogIndex) -> Resource {
     var resource = Resource(
       group, names.string(at: "kind"), .auxiliary, isNamespaced: object.string(at: "spec", "scope") == "Namespaced",

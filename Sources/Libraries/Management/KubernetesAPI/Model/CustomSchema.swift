@@ -106,7 +106,8 @@ struct CustomSchema: Sendable {
   }
 
   private func problem(of value: JSONValue) -> String? {
-    if let allowed = json["enum"]?.array, value != .null || json["nullable"] != true, !allowed.contains(value) {
+    let isPermittedNull: Bool = value == .null && json["nullable"] == true
+    if let allowed = json["enum"]?.array, !isPermittedNull, !allowed.contains(value) {
       return "must be one of \(allowed.map(\.compactText).joined(separator: ", "))"
     }
     let type = json.string(at: "type")
@@ -119,6 +120,7 @@ struct CustomSchema: Sendable {
     }
   }
 
+  /// Adds the merge keys of this schema's lists, and its atomic maps, to a merge schema.
   func describeLists(in schema: inout MergeSchema, at path: String = "") {
     switch json.string(at: "x-kubernetes-list-type") {
     case "map": schema.listKeys[path] = json.items(at: "x-kubernetes-list-map-keys").compactMap(\.string)

@@ -5,6 +5,8 @@ typealias ManagedPath = [String]
 typealias FieldSet = Set<ManagedPath>
 
 extension FieldSet {
+  /// Reads the tree of `managedFields`, such as `{"f:spec": {".": {}, "f:host": {}}}`. A leaf is in the set, and so is an inner
+  /// node that has the member `"."`.
   init(fieldsV1 tree: JSONValue) {
     self = []
     func visit(_ node: JSONValue, _ path: ManagedPath) {
@@ -17,6 +19,7 @@ extension FieldSet {
 
   var fieldsV1: JSONValue {
     var tree: JSONValue = [:]
+    // Longer paths go first, so a path that is already in the tree is an inner node, and is marked with `"."`.
     for path in sorted(by: { $0.count > $1.count }) {
       let place = tree[path: path[...]] == nil ? path : path + ["."]
       tree[path: place[...]] = .object([:])
@@ -79,11 +82,13 @@ extension MergeSchema {
   func removing(_ removed: FieldSet, from object: JSONValue, keeping owned: FieldSet) -> JSONValue {
     let affected = removed.withAncestors
     let needed = owned.withAncestors
+    /// Returns nil to remove the value. `field` is its place in `managedFields`, and `path` its place in the merge schema.
     func pruned(_ value: JSONValue, _ field: ManagedPath, _ path: String) -> JSONValue? {
       guard field.isEmpty || affected.contains(field) else { return value }
       if removed.contains(field), !needed.contains(field) { return nil }
       let keys = listKeys[path] ?? []
       if var members = value.members {
+        // A list item keeps its merge keys, which identify it.
         for (name, member) in members where !keys.contains(name) {
           members[name] = pruned(member, field + ["f:\(name)"], "\(path).\(name)")
         }

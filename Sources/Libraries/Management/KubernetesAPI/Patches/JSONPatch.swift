@@ -20,7 +20,9 @@ struct JSONPatch {
       throw StatusError(.tooLarge, "a JSON patch has at most \(KubernetesLimits.patchOperationsMax) operations")
     }
     var state = JSONPatch(document: target)
-    for operation in operations where try !state.perform(operation) {
+    for operation in operations {
+      let hasSucceeded: Bool = try state.perform(operation)
+      if hasSucceeded { continue }
       let name = operation.string(at: "op")
       let path = operation.string(at: "path")
       let reason = name == "test" ? "the value differs" : "there is no such path"
@@ -29,6 +31,7 @@ struct JSONPatch {
     return state.document
   }
 
+  /// Returns false if the path does not exist or a `test` fails.
   private mutating func perform(_ operation: JSONValue) throws -> Bool {
     let path = try Self.pointer(operation["path"])
     switch (operation.string(at: "op"), operation["value"]) {
@@ -89,6 +92,7 @@ struct JSONPatch {
     return true
   }
 
+  /// The parent with the edit applied at a path below it; nil if the path does not exist. In an array, the step `-` is the end.
   private static func edited(_ parent: JSONValue, _ edit: Edit, at path: ArraySlice<String>) -> JSONValue? {
     guard let step = path.first else { return nil }
     let old = child(step, of: parent)

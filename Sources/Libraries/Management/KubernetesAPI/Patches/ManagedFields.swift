@@ -71,16 +71,20 @@ struct ManagedFields {
     let merged = defaulted(schema.merging(applied, into: live))
     let before = schema.fields(of: live)
     let after = schema.fields(of: merged)
-    let changed = wanted.filter { before[$0] != nil && before[$0] != after[$0] && before[$0] != .object([:]) }
+    // Only overwriting a value takes a field from its owners. Adding a field or filling an empty map does not.
+    let changed = wanted.filter { field in
+      guard let oldValue = before[field], oldValue != .object([:]) else { return false }
+      return oldValue != after[field]
+    }
     if !force {
       // Moving from client-side apply, kubectl may take the fields that still have the value that it applied last.
       let lastApplied = manager == .kubectl ? live.lastApplied.map { schema.fields(of: defaulted($0)) } : nil
       try refuseConflicts(changed.filter { lastApplied?[$0] != before[$0] }, of: manager)
     }
-    let former = fields(of: manager)
+    let appliedEarlier = fields(of: manager)
     for index in entries.indices { entries[index].fields.subtract(changed) }
-    if former != wanted || before != after { set(wanted, for: manager) }
-    return schema.removing(former.subtracting(wanted), from: merged, keeping: FieldSet(entries.flatMap(\.fields)))
+    if appliedEarlier != wanted || before != after { set(wanted, for: manager) }
+    return schema.removing(appliedEarlier.subtracting(wanted), from: merged, keeping: FieldSet(entries.flatMap(\.fields)))
   }
 
   private func refuseConflicts(_ changed: FieldSet, of manager: Manager) throws {

@@ -54,6 +54,7 @@ struct StrategicMergePatch {
     Dictionary(items.indices.map { (identity(of: items[$0], at: path), $0) }) { first, _ in first }
   }
 
+  /// Patches each item that has the identity of a change, and appends the other changes. `$patch: replace` replaces the list.
   private func merge(_ changes: [JSONValue], into items: [JSONValue], at path: String) throws -> [JSONValue] {
     let replace: JSONValue = [Self.directive: "replace"]
     if changes.contains(replace) { return changes.filter { $0 != replace } }

@@ -55,6 +55,7 @@ struct Representation: Sendable {
       name[at: "format"] = "name"
       head[at: "columnDefinitions"] = .array([name] + resource.columns.map(\.definition))
     }
+    // Reopen the head by dropping its closing brace, so that the objects' cached JSON can be appended without parsing it.
     var bytes = Array(head.text.dropLast())
     bytes += (form == .table ? #","rows":["# : #","items":["#).utf8
     for (index, object) in objects.enumerated() {

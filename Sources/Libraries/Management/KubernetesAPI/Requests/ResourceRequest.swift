@@ -36,9 +36,9 @@ struct ResourceRequest: Sendable {
   /// Nil for paths that name no resource, such as those of discovery.
   init?(_ http: HTTPRequest, in catalog: Catalog) throws {
     var rest = http.path.split(separator: "/").map { String(decoding: PercentEscape.decoded($0.utf8), as: UTF8.self) }[...]
-    guard let root = rest.popFirst(), root == "api" || root == "apis", let group = root == "api" ? "" : rest.popFirst(),
-      let version = rest.popFirst(), !rest.isEmpty
-    else { return nil }
+    guard let root = rest.popFirst(), root == "api" || root == "apis" else { return nil }
+    // The core group lies below `/api`, and has no name.
+    guard let group = root == "api" ? "" : rest.popFirst(), let version = rest.popFirst(), !rest.isEmpty else { return nil }
     let hasNamespace = rest.first == "namespaces" && rest.count > 2
     if hasNamespace { rest.removeFirst() }
     namespace = hasNamespace ? rest.removeFirst() : nil

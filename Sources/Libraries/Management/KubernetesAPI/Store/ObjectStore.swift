@@ -16,7 +16,7 @@ actor ObjectStore {
   private var nextWatcher = 0
   private var followers: [Task<Void, Never>] = []
   /// The rights against which all open watches were last authorized.
-  private var admitting = Rights()
+  private var authorizedRights = Rights()
   private var eviction: Task<Void, Never>?
 
   /// The objects of a resource, with the mesh state from which they were read.
@@ -77,13 +77,15 @@ actor ObjectStore {
     mesh.snapshot = snapshot
   }
 
+  /// Reads the cluster's latest state, and sends the watchers their events. If the CRDs have changed, it rebuilds the catalog
+  /// and drops the caches of the changed resources.
   private func refresh() {
     mesh = MeshState(of: node, snapshot: mesh.snapshot)
     endRevokedWatches()
-    let known = caches[Catalog.definitions.qualifiedName]?.version
+    let formerDefinitionsVersion = caches[Catalog.definitions.qualifiedName]?.version
     for cache in watchers.keys.compactMap({ caches[$0] }) { _ = advancedCache(of: cache.resource) }
     let definitions = advancedCache(of: Catalog.definitions)
-    guard definitions.version != known else { return }
+    guard definitions.version != formerDefinitionsVersion else { return }
     let stored = definitions.objects.values.filter { !$0.isView }.sorted { $0.name < $1.name }
     currentCatalog = Catalog(
       custom: stored.compactMap { object in
@@ -96,6 +98,7 @@ actor ObjectStore {
     }
   }
 
+  /// Brings a resource's cache up to date and sends the changes to its watchers. A cache that has missed changes is built anew.
   private func advancedCache(of resource: Resource) -> ResourceCache {
     let name = resource.qualifiedName
     // Keep the old cache while the join secret changes, or the Secrets' values would appear to be gone.
@@ -160,8 +163,8 @@ actor ObjectStore {
       throw StatusError(.tooManyRequests, "a node serves at most \(KubernetesLimits.watchesMax) watches; use another node")
     }
     if let refusal = refusal(of: watcher) { throw refusal }
-    let own = watcher.user.isTeam ? watchers.values.lazy.flatMap(\.values).count { $0.credential == new.credential } : 0
-    guard own < KubernetesLimits.teamWatchesMax else {
+    let teamWatches = watcher.user.isTeam ? watchers.values.lazy.flatMap(\.values).count { $0.credential == new.credential } : 0
+    guard teamWatches < KubernetesLimits.teamWatchesMax else {
       throw StatusError(
         .tooManyRequests, "a team's kubeconfig has at most \(KubernetesLimits.teamWatchesMax) watches at a node")
     }
@@ -188,8 +191,8 @@ actor ObjectStore {
   }
 
   private func endRevokedWatches() {
-    guard mesh.control.rights != admitting else { return }
-    admitting = mesh.control.rights
+    guard mesh.control.rights != authorizedRights else { return }
+    authorizedRights = mesh.control.rights
     endWatches(by: refusal)
   }
 

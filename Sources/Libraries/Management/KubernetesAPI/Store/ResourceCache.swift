@@ -14,6 +14,8 @@ final class ResourceCache {
   private(set) var computed = ComputedObjects()
   private var viewInputs: MeshState.ViewInputs?
   private let origin: UInt64
+  /// The latest version of a resource with computed parts.
+  /// These change without Raft entries, so this cache numbers them itself.
   private var localVersion: ResourceVersion
 
   /// - Parameter origin: one of `ResourceVersion.localOrigins`.
@@ -51,11 +53,11 @@ final class ResourceCache {
       return start == floor ? recent : recent.lastIndex { $0.version == start }.map { Array(recent[($0 + 1)...]) }
     }
     guard start.index <= revision else { return nil }
-    let seen = start.coversWholeEntry ? start.index : LogIndex(max(1, start.index.number) - 1)
+    let lastWholeEntry = start.coversWholeEntry ? start.index : LogIndex(max(1, start.index.number) - 1)
     func object(_ entry: StoredEntry) -> APIObject? {
       entry.json(as: resource, in: mesh).map { APIObject($0, version: ResourceVersion(entry.version), written: entry.version) }
     }
-    return mesh.control.changes(of: resource, after: seen)?.map {
+    return mesh.control.changes(of: resource, after: lastWholeEntry)?.map {
       APIChange(old: object($0.before), new: object($0.after), version: ResourceVersion($0.index))
     }
   }
@@ -75,6 +77,7 @@ final class ResourceCache {
     entry.json(as: resource, in: mesh).map(computed.completing) ?? computed.views[name]
   }
 
+  /// Caches one object's new state, and returns the changes for watchers: none, one, or a deletion followed by an addition.
   private func update(_ name: ObjectName, to entry: StoredEntry, at index: LogIndex, _ mesh: MeshState) -> [APIChange] {
     var old = objects[name]
     let json = json(name, entry, mesh)

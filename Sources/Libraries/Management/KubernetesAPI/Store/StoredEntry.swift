@@ -47,7 +47,8 @@ extension JSONValue {
   /// The creation time. `ObjectStamp` lists the last write first and, from generation 2 on, the creation second.
   var stampedCreation: JSONValue? {
     let writes = items(at: "metadata", "managedFields")
-    let creation = writes.dropFirst(self[metadata: "generation"]?.unsigned == 1 ? 0 : 1).first?["time"]?.unsigned
+    let creationIndex: Int = self[metadata: "generation"]?.unsigned == 1 ? 0 : 1
+    let creation = writes.dropFirst(creationIndex).first?["time"]?.unsigned
     return creation.map { Timestamp.json(Int64(clamping: $0)) }
   }
 
@@ -94,8 +95,9 @@ extension ControlState {
   func changes(of resource: Resource, after start: LogIndex) -> [StoredChange]? {
     if resource.storage == .view || start >= storeRevision { return [] }
     // The index after which the history of configuration objects is complete. Resources without such objects do not need it.
-    let reach = resource.configurationKind == nil && !resource.isCanaries ? .zero : revisions.all.first?.previous ?? revision
-    guard max(reach, auxiliary.compacted) <= start else { return nil }
+    let hasConfigurationObjects: Bool = resource.configurationKind != nil || resource.isCanaries
+    let historyStart: LogIndex = hasConfigurationObjects ? revisions.all.first?.previous ?? revision : .zero
+    guard max(historyStart, auxiliary.compacted) <= start else { return nil }
     // The histories hold only former values. So start from the present entries, and undo the writes, newest first.
     var undoing: [LogIndex: [RecordKey: [(inout StoredEntry) -> Void]]] = [:]
     for revision in revisions.all.reversed().prefix(while: { $0.number > start }) {

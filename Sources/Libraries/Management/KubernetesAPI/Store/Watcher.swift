@@ -42,6 +42,7 @@ struct Watcher: Sendable {
     self.channel = channel
     wantsInitialBookmark = query.flag("sendInitialEvents")
     wantsBookmarks = query.flag("allowWatchBookmarks")
+    // The version `0` asks for the current state.
     let version = query["resourceVersion"] ?? "0"
     start = version == "0" || wantsInitialBookmark ? nil : try ResourceVersion(parsing: version)
     wantsInitialEvents = wantsInitialBookmark || (version == "0" && query["sendInitialEvents"] == nil)

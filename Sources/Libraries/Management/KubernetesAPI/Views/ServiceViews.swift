@@ -69,7 +69,8 @@ struct ServiceViews {
       let name = ObjectName(namespace: service.namespace, name: service.name)
       let definition: KubernetesService? = if case .service(let spec)? = stored[name]?.object.spec { spec } else { nil }
       let backends = ServiceBackend.all(of: service, definition: definition, among: workloads[service.namespace] ?? [])
-      if backends.isEmpty, definition?.selector.isEmpty != false { continue }
+      let hasSelector: Bool = definition?.selector.isEmpty == false
+      if backends.isEmpty, !hasSelector { continue }
       let groups = Dictionary(grouping: backends) {
         Subset.Key(ports: $0.ports, addressType: $0.workload.address.contains(":") ? "IPv6" : "IPv4")
       }

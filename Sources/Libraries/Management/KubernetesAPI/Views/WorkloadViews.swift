@@ -60,12 +60,12 @@ extension MeshState {
     }
   }
 
-  /// The owner references, keyed by Pod name.
+  /// The owner references, keyed by Pod name. If several controllers select a workload, the first one owns it.
   private static func owners(among controllers: [WorkloadController]) -> [ObjectName: JSONValue] {
     var owners: [ObjectName: JSONValue] = [:]
-    for controller in controllers.reversed() {
+    for controller in controllers {
       let reference = controller.ownerReference
-      for workload in controller.workloads { owners[workload.podName] = reference }
+      for workload in controller.workloads where owners[workload.podName] == nil { owners[workload.podName] = reference }
     }
     return owners
   }

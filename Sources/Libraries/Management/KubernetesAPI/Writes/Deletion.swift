@@ -50,7 +50,9 @@ struct Deletion {
     var pending = [root]
     while let key = pending.popLast() {
       let record = record(key)
-      if !record.finalizers.isEmpty, !(isFinalized && key == root) {
+      let isFinalizedRoot: Bool = isFinalized && key == root
+      // An object with finalizers is only marked as terminating, and keeps its content and its dependents.
+      if !record.finalizers.isEmpty, !isFinalizedRoot {
         if !record.isTerminating { edited[key] = Self.terminating(record, at: mesh.now) }
       } else if deleted.insert(key).inserted {
         pending += try content(of: key)
@@ -61,7 +63,7 @@ struct Deletion {
 
   private func record(_ key: RecordKey) -> JSONValue { edited[key] ?? mesh.control.auxiliary.records[key]?.json ?? [:] }
 
-  /// Returns the dependents that have no owner left.
+  /// Removes the object from the owner references of its dependents, and returns those that have no owner left.
   private mutating func releaseDependents(of key: RecordKey) -> [RecordKey] {
     guard !dependents.isEmpty, let resource = catalog.resources.first(where: { $0.owns(key) }),
       let uid = mesh.control.entry(key).json(as: resource, in: mesh)?.uid
@@ -76,6 +78,7 @@ struct Deletion {
     return ownerless
   }
 
+  /// The objects that go with a deleted CRD or namespace. Throws if one of them has finalizers, or the namespace has to stay.
   private func content(of key: RecordKey) throws -> [RecordKey] {
     var keys: [RecordKey] = []
     if Catalog.definitions.owns(key) {

@@ -16,6 +16,7 @@ struct ObjectUpdate {
 
   private var resource: Resource { request.resource }
   private var replacesImplied: Bool { live?.isView == true && resource.view?.isImplied == true }
+  private var isStored: Bool { live?.isView == false }
   private var old: JSONValue { live?.json ?? [:] }
 
   /// Returns the resulting object, in the form of `APIObject.json`.
@@ -32,9 +33,11 @@ struct ObjectUpdate {
     for field in Self.serverMetadata { object[metadata: field] = old[metadata: field] }
     // Use a new UID, so that after a deletion kubectl sees the reappearing implied object as a different one.
     if live == nil || replacesImplied { object[metadata: "uid"] = newUID }
-    if live?.isView != false { object[metadata: "creationTimestamp"] = Timestamp.json(now) }
+    if !isStored { object[metadata: "creationTimestamp"] = Timestamp.json(now) }
     let changesOwnStatus = !resource.separatesStatus && object["status"] != old["status"]
-    if !resource.group.isEmpty, live == nil || changesOwnStatus || object.desiredState != old.desiredState {
+    // The kinds of the core group have no generation.
+    let hasGeneration: Bool = !resource.group.isEmpty
+    if hasGeneration, live == nil || changesOwnStatus || object.desiredState != old.desiredState {
       object[metadata: "generation"] = .integer((old[metadata: "generation"]?.unsigned ?? 0) + 1)
     }
     if resource.isDefinition { object[at: "status"] = CustomResourceDefinition(object).status }
@@ -110,10 +113,11 @@ struct ObjectUpdate {
     return ManagedFields.Manager(name: name, isApply: request.isApply, isStatus: request.isStatus)
   }
 
+  /// The fields' owners before this write. A stored object without any came through `mesh-node apply`, which then owns it all.
   private func managedFields(replacedBy sent: [JSONValue]?) -> ManagedFields {
     let items = sent ?? old[metadata: "managedFields"]?.array
     var managed = ManagedFields(items ?? [], schema: resource.mergeSchema, apiVersion: request.apiVersion, now: now)
-    if items == nil, live?.isView == false { managed.recordUpdate(from: [:], to: old.removing("status"), by: .meshNode) }
+    if items == nil, isStored { managed.recordUpdate(from: [:], to: old.removing("status"), by: .meshNode) }
     return managed
   }
 

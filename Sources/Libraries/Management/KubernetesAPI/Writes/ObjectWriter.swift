@@ -38,6 +38,7 @@ struct ObjectWriter {
 
   // MARK: Create, update, patch
 
+  /// One attempt to create, update or patch. Returns nil if a concurrent write got in the way, so that the caller tries again.
   private mutating func write(_ sent: JSONValue) async throws -> Outcome? {
     var body = sent
     let name = name(in: body)
@@ -98,9 +99,10 @@ struct ObjectWriter {
       throw StatusError(.notFound, resource, name.name, "not found")
     }
     guard isView else { return found }
-    let isDefined = resource.view?.isImplied == true && (request.isApply || body.lastApplied != nil)
-    guard !request.isStatus, isDefined || resource.view?.yieldsToChanges == true else { throw readOnly(name) }
-    return isDefined && request.isApply ? nil : found
+    // A computed object can be written in two ways: an apply replaces an implied one, and any edit stores one that yields.
+    let replacesImplied = resource.view?.isImplied == true && (request.isApply || body.lastApplied != nil)
+    guard !request.isStatus, replacesImplied || resource.view?.yieldsToChanges == true else { throw readOnly(name) }
+    return replacesImplied && request.isApply ? nil : found
   }
 
   private func readOnly(_ name: ObjectName) -> StatusError {
@@ -110,6 +112,7 @@ struct ObjectWriter {
     return StatusError(.methodNotAllowed, resource, name.name, "\(reason), and cannot be written\(advice)")
   }
 
+  /// The transaction that stores the object without its computed fields, or deletes it if it has lost its last finalizer.
   private func plan(_ shown: JSONValue, _ reading: ObjectStore.Reading) async throws -> Transaction {
     let mesh = reading.mesh
     let name = shown.objectName
@@ -155,6 +158,7 @@ struct ObjectWriter {
       resource, object.objectName.name, [.init(field: "metadata.ownerReferences", message: "none of the owners exists")])
   }
 
+  /// Deletes the oldest Events while they are too many for one more, or too old.
   private func expireEvents(in transaction: inout Transaction) async throws {
     let reading = try await store.list(resource, nil)
     let events = reading.objects.filter { !user.isTeam || $0.name.namespace == request.namespace }
@@ -168,6 +172,7 @@ struct ObjectWriter {
 
   // MARK: Delete
 
+  /// One attempt to delete an object or a collection. Returns nil if a concurrent write got in the way.
   private mutating func delete(options: JSONValue) async throws -> Outcome? {
     let name = request.objectName
     let isSingle = request.verb == .delete

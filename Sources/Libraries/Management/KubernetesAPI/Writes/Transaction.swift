@@ -24,12 +24,15 @@ struct Transaction {
   /// Makes the change fail if this key is written before the change commits.
   mutating func depend(on key: RecordKey) { auxiliary.preconditions[key] = control.version(of: key) }
 
+  /// Stores an object. A configuration object is split: `auxiliaryPaths` go into its auxiliary record, and the rest is applied.
+  ///
   /// - Parameter old: the stored object as `StoredEntry.json` returns it; nil for a new object.
   mutating func put(_ object: JSONValue, replacing old: JSONValue?, as resource: Resource) {
     let key = resource.key(object.objectName)
     // A custom resource stored before its kind became built in turns into a configuration object at its next write.
-    let old =
-      resource.group == CertManager.group && resource.configurationKind != nil && control.objects[key] == nil ? nil : old
+    let isNotYetConfiguration: Bool =
+      resource.group == CertManager.group && resource.configurationKind != nil && control.objects[key] == nil
+    let old = isNotYetConfiguration ? nil : old
     guard object != old else { return }
     guard let kind = resource.configurationKind(of: object) else { return putAuxiliary(resource.record(of: object), at: key) }
     var patch: JSONValue = [:]

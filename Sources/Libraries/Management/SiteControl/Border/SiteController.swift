@@ -56,7 +56,9 @@ actor SiteController: NodeComponent {
   private var published: [BorderEntry.Key: BorderEntry] = [:]
   private var savedAt: ContinuousClock.Instant = .now
   private var plannedKeys: [DNSLabel: [UInt8]] = [:]
+  /// Added to the published `LinkStatus.paths`. Raising it tells the nodes that the links have changed.
   private var pathsOffset: UInt64 = 0
+  /// A successor process has taken over, so this one no longer plans or publishes.
   private var isFrozen: Bool = false
   private var trouble: String?
 
@@ -86,7 +88,9 @@ actor SiteController: NodeComponent {
   func start() async {
     if settings != nil { entries = (try? BorderEntries(saved: node.savedEntries)) ?? entries }
     await step()
-    if published.count > 1 { await node.serve(published.keys.map(registryKey)) }
+    // The first entry is the border's own status.
+    let hasSiteEntries: Bool = published.count > 1
+    if hasSiteEntries { await node.serve(published.keys.map(registryKey)) }
   }
 
   private nonisolated func runWriterOnBorder() async {
@@ -187,6 +191,7 @@ actor SiteController: NodeComponent {
     sites.runtime.withLock { $0 = made }
   }
 
+  /// Turns the border thread's observation into registry entries, publishes those that changed, and returns their number.
   private func publishEntries(_ ledger: SiteRecords) async throws -> Int {
     guard let border else { return 0 }
     let seen: BorderObservation = writer.observation.withLock { $0 }
@@ -197,12 +202,12 @@ actor SiteController: NodeComponent {
         problem: ([seen.problem].compactMap(\.self) + planner.problems.prefix(3)).joined(separator: "; ")))
     let joined: [DNSLabel: SiteRecord] = ledger.records.filter { !$1.isInvited }
     entries.keep(sites: Set(joined.keys.map(\.string)))
-    var hasOtherStates: Bool = false
+    var hasConnectionChanged: Bool = false
     for (name, record) in joined.sorted(by: { $0.key < $1.key }) {
       let status: LinkStatus = status(of: name, seen.sites[name]?.status ?? LinkStatus(), ledger)
       let wasConnected: Bool = entries.status(of: name)?.isConnected ?? false
       if status.isConnected != wasConnected {
-        hasOtherStates = true
+        hasConnectionChanged = true
         let text: String = "site \(name) is " + (status.isConnected ? "connected" : "not connected any more: \(status.problem)")
         if record.relation != .guest { node.tell(status.isConnected ? .good(text) : .bad(text)) }
       }
@@ -212,12 +217,13 @@ actor SiteController: NodeComponent {
     // Write removals first to make room, and a site's services before the entry that marks it as connected.
     let keys: [BorderEntry.Key] =
       published.keys.filter { next[$0] == nil } + next.keys.filter { published[$0] != next[$0] }.sorted(by: >)
-    if hasOtherStates || next.keys != published.keys || savedAt.duration(to: .now) >= Self.saveInterval { save() }
+    if hasConnectionChanged || next.keys != published.keys || savedAt.duration(to: .now) >= Self.saveInterval { save() }
     if !keys.isEmpty { try await node.publish(keys.map { (registryKey($0), next[$0]?.bytes) }) }
     published = next
     return keys.count
   }
 
+  /// The link's status as it is published. A site counts as connected only once its CAs are in this site's Raft log.
   private func status(of site: DNSLabel, _ observed: LinkStatus, _ ledger: SiteRecords) -> LinkStatus {
     var status: LinkStatus = observed
     if status.paths != 0 { status.paths &+= pathsOffset }

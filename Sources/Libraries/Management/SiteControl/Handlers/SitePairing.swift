@@ -45,13 +45,15 @@ struct SitePairing: Sendable {
     record.expiresAt = clock.milliseconds() + request.ttlSeconds * 1000
     try await log.write { control in
       let ledger = SiteRecords(control)
-      guard ledger.records[name]?.isInvited != false else { throw Self.known(name) }
+      // An unused invitation may be replaced.
+      if let existing = ledger.records[name], !existing.isInvited { throw Self.alreadyExists(name) }
       try Self.checkRoom(for: record, in: ledger)
       return ledger.writing(record)
     }
     return TokenReply(id: name.string, token: token.text, expires: UTCTime.text(milliseconds: record.expiresAt), revoked: nil)
   }
 
+  /// Records the inviting site with a new pair key, and waits until the borders have connected. Repeating it is harmless.
   func join(_ request: SiteJoinRequest) async throws -> AdminAPI.Reply {
     let token: SiteToken
     do { token = try SiteToken(parsing: request.token) } catch {
@@ -75,7 +77,7 @@ struct SitePairing: Sendable {
         // The other site may have the key of the first attempt already.
         let isJoinedAlready = old.hasJoined && old.trustDomain == token.hostDomain
         if isJoinedAlready || seal.open(old.sealedSecret) == token.secret { return nil }
-        if old.hasJoined { throw Self.known(token.host) }
+        if old.hasJoined { throw Self.alreadyExists(token.host) }
       }
       let others: [String] = ledger.records.values.filter { $0.name != token.host }.compactMap(\.trustDomain)
       if let holder = ledger.records.values.first(where: { $0.name != token.host && $0.trustDomain == token.hostDomain }) {
@@ -111,7 +113,8 @@ struct SitePairing: Sendable {
     try await log.write { control in
       let ledger = SiteRecords(control)
       guard var record = ledger.records[name] else { throw AdminFailure.unknownSite(name) }
-      guard !record.addresses.isEmpty else {
+      let isDialledByThatSite: Bool = record.addresses.isEmpty
+      guard !isDialledByThatSite else {
         throw AdminFailure(
           code: .conflict, message: "site \(name) dials this one; there: mesh-node site dial \(cluster.siteName) HOST:PORT"
         )
@@ -204,7 +207,7 @@ struct SitePairing: Sendable {
     do { return try DNSLabel(text) } catch { throw AdminFailure.invalid("the site's name: \(error)") }
   }
 
-  private static func known(_ name: DNSLabel) -> AdminFailure {
+  private static func alreadyExists(_ name: DNSLabel) -> AdminFailure {
     AdminFailure(code: .conflict, message: "there is a site \(name) already; to begin anew: mesh-node site remove \(name)")
   }
 
@@ -223,7 +226,8 @@ struct SitePairing: Sendable {
 
   private static func checkRoom(for record: SiteRecord, in ledger: SiteRecords) throws {
     let others: [SiteRecord] = ledger.records.values.filter { $0.name != record.name }
-    guard others.isEmpty || !(others + [record]).contains(where: { $0.relation == .host }) else {
+    let isThisSiteAGuest: Bool = (others + [record]).contains { $0.relation == .host }
+    if isThisSiteAGuest, !others.isEmpty {
       throw AdminFailure(code: .conflict, message: "a guest knows no site but its host")
     }
     let (word, limit): (String, Int) =
@@ -233,6 +237,7 @@ struct SitePairing: Sendable {
         code: .tooLarge,
         message: "a site has at most \(limit) \(word), invitations included; make room: mesh-node site remove NAME")
     }
+    // The record must be readable again. That fails if a guest's derived trust domain is too long.
     guard (try? SiteRecord(decoding: record.bytes)) == record else {
       throw AdminFailure.invalid("the trust domain \(record.trustDomain ?? "") would have more than 255 bytes")
     }

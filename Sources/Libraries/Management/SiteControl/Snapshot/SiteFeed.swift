@@ -19,7 +19,9 @@ struct SiteFeed: SnapshotInput {
   private var siteBundles = SiteBundles()
   /// The borders' registry entries, keyed by border, site and name.
   private var entries: [NodeName: [String: [String: BorderEntry]]] = [:]
+  /// The names of the sites whose `SiteView` has to be built again.
   private var stale: Set<String> = []
+  /// The registry's `changeMark` at the last reading.
   private var mark: UInt64?
 
   init(_ local: ClusterLocal, isBorder: Bool, clock: WallClock, for sites: LocalSites) {
@@ -46,7 +48,8 @@ struct SiteFeed: SnapshotInput {
     var borders: [NodeName: SiteSnapshot.Border] = [:]
     // Only control nodes count as borders, or a worker node could draw the calls for any other site's service to itself.
     for (node, sites) in entries where control.trust.nodes.contains(node) && !control.rights.isWorker(node) {
-      guard case .border(let status)? = sites[""]?[""] else { continue }
+      let statusKey: BorderEntry.Key = .border
+      guard case .border(let status)? = sites[statusKey.site]?[statusKey.name] else { continue }
       borders[node] = SiteSnapshot.Border(status: status, isLive: view.member(node)?.state.isLive == true)
     }
     var hasChanged: Bool = borders != current.borders
@@ -65,14 +68,14 @@ struct SiteFeed: SnapshotInput {
   }
 
   func complete(_ state: inout ProxyState, _ round: SnapshotRound, _ compiler: SnapshotCompiler) {
-    var known = current
-    known.trustDomain = round.domains.current
+    var siteSnapshot = current
+    siteSnapshot.trustDomain = round.domains.current
     if isBorder {
-      known.exports = compiler.exportsInTurn
-      known.takenDomains = round.contexts.takenDomains
+      siteSnapshot.exports = compiler.exportsInTurn
+      siteSnapshot.takenDomains = round.contexts.takenDomains
     }
-    state.identities.foreign = sites.foreignDomains(round.contexts.foreign, known)
-    sites.compiled.withLock { $0 = known }
+    state.identities.foreign = sites.foreignDomains(round.contexts.foreign, siteSnapshot)
+    sites.compiled.withLock { $0 = siteSnapshot }
   }
 
   /// Returns the borders' reports on a site. Each node orders them differently, which spreads the nodes over the borders.
@@ -84,6 +87,7 @@ struct SiteFeed: SnapshotInput {
     }
   }
 
+  /// Updates `entries` from the registry's changes, or reads them all anew if the registry cannot tell what has changed.
   private mutating func read(_ registry: Registry) {
     let changed: Set<RegistryKey>? = mark.flatMap(registry.keysChanged(since:))
     mark = registry.changeMark

@@ -30,6 +30,7 @@ struct SiteRecords: Sendable {
     trust = [:]
     for record in storedSites.values.compactMap({ try? SiteRecord(decoding: $0.bytes) }) { records[record.name] = record }
     for (key, stored) in storedAuthorities {
+      // The namespace is `@SITE`; see `key(_:of:)`.
       guard let site = try? DNSLabel(String(key.namespace.dropFirst())) else { continue }
       if key.name == Self.versionName {
         trust[site, default: SiteTrust()].version = UInt64(String(decoding: stored.bytes, as: UTF8.self)) ?? 0
