@@ -6,8 +6,8 @@ import Primitives
 public struct ConfigurationAnalysis {
   private var input: AnalysisInput
   /// The findings from admission checks and from the node.
-  private var known: [Finding] = []
-  private var compiled: [Finding] = []
+  private var admissionFindings: [Finding] = []
+  private var compilerFindings: [Finding] = []
 
   /// - Parameters:
   ///   - stored: the objects of `live`.
@@ -25,13 +25,13 @@ public struct ConfigurationAnalysis {
       input.use(credentialProblems: live.credentialProblems ?? [:])
       for source in [ConfigSource(name: "", text: live.registry)] + stored { input.add(source) }
       let replaced = Set(changes.objects.map(\.key.description))
-      known = (ChangeSet(stored).findings + (live.teamFindings ?? [])).filter { !replaced.contains($0.object) }
+      admissionFindings = (ChangeSet(stored).findings + (live.teamFindings ?? [])).filter { !replaced.contains($0.object) }
       // Use the compiler's findings only without files, since the files may fix them.
-      if files.isEmpty { compiled = live.compilerFindings ?? [] }
+      if files.isEmpty { compilerFindings = live.compilerFindings ?? [] }
     } else {
       input.addDefaultIngressGateway()
     }
-    known += changes.findings
+    admissionFindings += changes.findings
     for file in files { input.add(file, namespace: namespace) }
     input.addWorkloadsOfDeployments()
     input.buildIndex()
@@ -49,7 +49,7 @@ public struct ConfigurationAnalysis {
     var found = run { names.contains($0.name) }
     if names.isEmpty {
       let hasWorkloads = input.hasWorkloads
-      found = known + others
+      found = admissionFindings + others
       found += run { analyzer in
         switch analyzer.scope {
         case .workloads: hasWorkloads
@@ -57,8 +57,9 @@ public struct ConfigurationAnalysis {
         default: analyzer.scope != .rest
         }
       }
+      // The last two sources only fill gaps: `beyond` drops what has been found already.
       found += run { $0.scope == .rest }.beyond(found)
-      found += compiled.beyond(found)
+      found += compilerFindings.beyond(found)
     }
     return found.map(\.asAnalyzed).filter { !input.suppresses($0) }.removingRepeats()
   }

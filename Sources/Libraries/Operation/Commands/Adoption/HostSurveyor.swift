@@ -56,8 +56,8 @@ struct HostSurveyor {
     let all = ClusterFile.addressesByInterface().compactMap { name, text in
       IPAddress(text).map { (name: name.prefix { $0 != ":" }, address: $0) }
     }
-    let own = all.first { $0.address == nodeAddress }?.name
-    found.formUnion(all.filter { $0.name == own && !$0.address.isV6 && !$0.address.isLoopback }.map(\.address))
+    let nodeInterface = all.first { $0.address == nodeAddress }?.name
+    found.formUnion(all.filter { $0.name == nodeInterface && !$0.address.isV6 && !$0.address.isLoopback }.map(\.address))
     return found.subtracting((try client.call(AdminAPI.status).movingAddresses ?? []).compactMap { IPAddress($0.address) })
   }
 
@@ -76,6 +76,7 @@ struct HostSurveyor {
 
   // MARK: Units
 
+  /// One program for each running service, socket and timer, and one for each group of processes that no service claims.
   private func units(and processes: [ProcessSockets]) throws -> [Program] {
     let shown = try Systemctl.facts(ofAll: ["*.service", "*.socket", "*.timer", "*.slice"])
     let facts = Dictionary(shown.map { ($0["Id"], $0) }) { first, _ in first }
@@ -92,9 +93,10 @@ struct HostSurveyor {
       if kind == .service {
         // Ignore the cgroup of user@.service, since the user's services and terminals in it do not belong to that unit.
         let group = id.hasPrefix("user@") ? "" : unit["ControlGroup"]
-        let own = unclaimed.partition { !group.isEmpty && "\($0.controlGroup)/".hasPrefix("\(group)/") }
-        program.add(unclaimed[own...])
-        unclaimed.removeSubrange(own...)
+        // `partition` moves the processes in the unit's cgroup to the end.
+        let firstOfUnit = unclaimed.partition { !group.isEmpty && "\($0.controlGroup)/".hasPrefix("\(group)/") }
+        program.add(unclaimed[firstOfUnit...])
+        unclaimed.removeSubrange(firstOfUnit...)
         let bound = ["RequiredBy", "BoundBy", "ConsistsOf"].flatMap { unit[$0[...]].split(separator: " ").map(String.init) }
         program.dependents = Set(bound).filter { $0.hasSuffix(".service") && running[$0] != nil }.sorted()
       } else {
@@ -129,6 +131,7 @@ struct HostSurveyor {
 
   // MARK: Containers
 
+  /// One program for each running container of the engine, with its sockets, or with the reason why it cannot be attached.
   private func containers(of engine: ContainerEngine) throws -> [Program] {
     // podman's API needs its socket unit, which is restored to its previous state afterwards.
     var started: String?

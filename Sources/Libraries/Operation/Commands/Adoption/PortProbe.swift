@@ -21,13 +21,15 @@ struct PortProbe {
 
   /// Whether one of the container's links does not end at this host, as on a macvlan, ipvlan or overlay network.
   private static func bypassesHost(_ container: EngineContainer) -> Bool {
-    guard let own = try? container.network?.inside({ try? RouteSocket().interfaces() }),
+    guard let ofContainer = try? container.network?.inside({ try? RouteSocket().interfaces() }),
       let ofHost = try? RouteSocket().interfaces()
     else { return false }
-    return own.contains { end in
+    return ofContainer.contains { end in
       // Engines name their interfaces eth0, eth1 and so on. The others were made inside the container.
       let isOfEngine = end.name.hasPrefix("eth") && UInt(end.name.dropFirst(3)) != nil
-      return isOfEngine && end.link != 0 && !ofHost.contains { $0.index == end.link && $0.link == end.index }
+      // The two ends of a veth pair each have the other's index as their `link`.
+      let hasPeerOnHost: Bool = ofHost.contains { $0.index == end.link && $0.link == end.index }
+      return isOfEngine && end.link != 0 && !hasPeerOnHost
     }
   }
 
@@ -45,15 +47,15 @@ struct PortProbe {
   func exposures(of places: [SocketAddress]) -> [PortExposure] {
     guard let address = places.first?.ip else { return [] }
     let isOnBridge = address != survey.nodeAddress && Self.bridgeAddresses().contains(address)
-    let others = ((try? client.call(AdminAPI.members))?.count { $0.state != "left" } ?? 0) - 1
+    let otherNodeCount = ((try? client.call(AdminAPI.members))?.count { $0.state != "left" } ?? 0) - 1
     let answers = address == survey.nodeAddress ? askNodes(places.compactMap(\.port)) : []
     return places.map { place in
       var exposure = tryFromContainers(place)
       let answer = answers.first { $0.port == place.port }
       exposure.closedToNodes = answer?.closedTo ?? []
-      exposure.isClosedToAllNodes = isOnBridge || answer?.closedTo.count == others
+      exposure.isClosedToAllNodes = isOnBridge || answer?.closedTo.count == otherNodeCount
       if isOnBridge { exposure.isOpenToContainers = true }
-      exposure.isOpenToAllNodes = answer?.reachedFrom.count == others
+      exposure.isOpenToAllNodes = answer?.reachedFrom.count == otherNodeCount
       return exposure
     }
   }

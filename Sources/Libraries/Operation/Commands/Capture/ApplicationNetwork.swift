@@ -21,10 +21,10 @@ final class ApplicationNetwork {
 
   /// Re-executes this program if it is still in the host's network namespace.
   ///
-  /// - Parameter own: the host's address, which is made a local address in the new namespace too.
-  convenience init(with own: IPAddress, for node: AdminClient) throws {
-    try Self.enter(own)
-    try self.init(NamespaceRules(), isV6: own.isV6, for: node)
+  /// - Parameter hostAddress: is made a local address in the new namespace too.
+  convenience init(with hostAddress: IPAddress, for node: AdminClient) throws {
+    try Self.enter(hostAddress)
+    try self.init(NamespaceRules(), isV6: hostAddress.isV6, for: node)
   }
 
   /// Sets up capture in the container whose network namespace the calling thread has joined.
@@ -65,11 +65,12 @@ final class ApplicationNetwork {
   /// Call before each registration, during which the node connects to fetch the sockets.
   func expectNode() { maker.expectNode() }
 
-  private static func enter(_ own: IPAddress) throws {
+  private static func enter(_ hostAddress: IPAddress) throws {
     var entered = cl_private_network_status()
-    if entered == 1 { entered = cl_restart_in_private_network() }
+    let isStillInHostNetwork: Bool = entered == 1
+    if isStillInHostNetwork { entered = cl_restart_in_private_network() }
     guard entered == 0 else { throw failure("cannot make a network for the application", code: -entered) }
-    let local = SocketAddress.ip(own, port: 0).withSockaddr { address, _ in cl_make_all_local(address) } ?? -EINVAL
+    let local = SocketAddress.ip(hostAddress, port: 0).withSockaddr { address, _ in cl_make_all_local(address) } ?? -EINVAL
     guard local == 0 else { throw failure("cannot set up the application's network", code: -local) }
   }
 
@@ -95,7 +96,7 @@ final class ApplicationNetwork {
         sockets.append(fcntl(inbound.descriptor, F_DUPFD_CLOEXEC, 3))
       } catch {
         let hint = error.code == EADDRINUSE ? "; is it attached already?" : ""
-        if index == 0 { throw CommandFailure("the application's network: \(error)\(hint)") }
+        if !address.isV6 { throw CommandFailure("the application's network: \(error)\(hint)") }
       }
     }
     return sockets
@@ -104,6 +105,7 @@ final class ApplicationNetwork {
 
 /// Serves the node's one-byte requests: for a number of new sockets, another socket kind, or the listening sockets.
 private final class SocketMaker: @unchecked Sendable {
+  /// The listening Unix socket to which the node connects.
   private let door = cl_private_network_door()
   let sockets: [Int32]
   private let isV6: Bool
@@ -125,7 +127,9 @@ private final class SocketMaker: @unchecked Sendable {
     while true {
       var polled = ([door] + nodes).map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
       guard poll(&polled, nfds_t(polled.count), -1) > 0 else { continue }
-      for entry in polled.dropFirst() where entry.revents != 0 && !answer(entry.fd) {
+      for entry in polled.dropFirst() where entry.revents != 0 {
+        let isStillOpen: Bool = answer(entry.fd)
+        if isStillOpen { continue }
         close(entry.fd)
         nodes.removeAll { $0 == entry.fd }
         kinds[entry.fd] = nil
@@ -167,6 +171,8 @@ private final class SocketMaker: @unchecked Sendable {
     expected.withLock { $0 = node?.process }
   }
 
+  /// Serves one request byte: an `InsideSocketKind` selects the kind of later sockets, 0 asks for the listening sockets, and
+  /// any other number asks for that many new sockets. Returns false if the connection has failed or ended.
   private func answer(_ node: Int32) -> Bool {
     var count: UInt8 = 0
     guard withUnsafeMutableBytes(of: &count, { Socket.read(node, into: $0) }) == .bytes(1) else { return false }

@@ -16,7 +16,8 @@ enum CaptureMode: String {
     let hasCommand = arguments.trailing?.isEmpty == false
     let hasGroup = arguments.value("cgroup") != nil
     if mode == .private, !hasCommand { throw UsageError("--capture private is for the COMMAND that is started: -- COMMAND") }
-    if try !CaptureOptions(arguments).isEmpty || hasGroup, mode != .host {
+    let hasHostOptions: Bool = try !CaptureOptions(arguments).isEmpty || hasGroup
+    if hasHostOptions, mode != .host {
       throw UsageError("--cgroup, --exclude, --exclude-inbound and --fail-closed need --capture host")
     }
     if hasGroup, hasCommand { throw UsageError("--cgroup is for processes that something else starts: COMMAND gets its own") }

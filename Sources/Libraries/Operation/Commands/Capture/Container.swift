@@ -35,8 +35,8 @@ final class Container {
 
   /// Its first address other than loopback and link-local ones, IPv4 before IPv6.
   var address: IPAddress {
-    let own = addressesWithSubnets.compactMap { IPAddress(String($0.prefix { $0 != "/" })) }
-    return own.first { !$0.isV6 } ?? own.first ?? .loopback
+    let addresses = addressesWithSubnets.compactMap { IPAddress(String($0.prefix { $0 != "/" })) }
+    return addresses.first { !$0.isV6 } ?? addresses.first ?? .loopback
   }
 
   /// Call this before the capture routes are added.

@@ -18,10 +18,10 @@ struct Detachment {
     let all = ((try? client?.call(AdminAPI.workloads)) ?? []).filter { $0.health != "leaving" }
     let leaving = all.filter { workload in
       guard workload.node == client?.node else { return false }
-      return units.contains {
+      let isOfUnit: Bool = units.contains {
         $0.optionsFile.service?.namespace == workload.namespace && $0.optionsFile.workload == workload.name
       }
-        || ofContainers.contains { $0 == (workload.namespace, workload.service ?? workload.serviceAccount) }
+      return isOfUnit || ofContainers.contains { $0 == (workload.namespace, workload.service ?? workload.serviceAccount) }
     }
     let calls = BrokenCalls(client: client)
     let checked = CheckedServices(of: files, client: client)
@@ -46,15 +46,16 @@ struct Detachment {
       if let warning = await client?.forgetDetached(name, in: namespace) { Terminal.warn(warning) }
     }
     var lines = (units.map(\.unit) + containers.map(\.selector.description)).map { "\($0) is detached" }
-    let lasting = callers + (units.isEmpty ? [] : DetachedUnits.running)
-    if !lasting.isEmpty {
+    let mayCacheAddresses = callers + (units.isEmpty ? [] : DetachedUnits.running)
+    if !mayCacheAddresses.isEmpty {
       lines.append(
         "a program that looks up a name only once, as nginx does, hangs on the mesh's address until it is restarted; "
-          + "that may be: \(lasting.joined(separator: ", "))")
+          + "that may be: \(mayCacheAddresses.joined(separator: ", "))")
     }
     return lines + openConnections
   }
 
+  /// The names of the running containers, except those that are known only to answer calls.
   private func possibleCallers(of attached: AttachedContainers, _ calls: BrokenCalls) -> [String] {
     guard let plan = try? ContainerPlan(attached), !plan.engine.isStopped else { return [] }
     let running = ((try? plan.engine.containers(attached.selector)) ?? []).filter { plan.selects($0) && $0.process != nil }

@@ -17,6 +17,7 @@ enum SavedFirewall {
 
   /// Returns a sentence for each file that it has changed.
   static func removeMeshTables(from paths: [String] = []) throws -> [String] {
+    // Fail for a named file that cannot be read, which `files(from:)` would skip.
     for path in paths { _ = try readFile(path, bytesMax: bytesMax) }
     return try files(from: paths.isEmpty ? usualPaths : paths).map { file in
       var status = stat()

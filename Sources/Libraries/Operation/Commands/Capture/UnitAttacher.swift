@@ -121,7 +121,8 @@ struct UnitAttacher {
         && !unit.optionsFile.controlGroups.contains { $0.contains(id: listener.controlGroup) }
     }
     let places = Set(foreign.map { SocketAddress.ip($0.address, port: $0.port) })
-    return sockets.filter { !places.isDisjoint(with: $0.listeners) }.map { $0["Id"] }.filter(activeSockets.contains)
+    let unguarded = sockets.filter { socket in socket.listeners.contains { places.contains($0) } }
+    return unguarded.map { $0["Id"] }.filter(activeSockets.contains)
   }
 
   /// Blocked IPv6 alone is only a warning, since programs fall back to IPv4.
@@ -142,6 +143,7 @@ struct UnitAttacher {
 
   /// Derives default options from the addresses on which a socket unit listens.
   private static func socketDefaults(_ facts: UnitFacts, _ arguments: Arguments) -> [String] {
+    // With --port, take that port's address, preferably one that is not loopback. Without it, take the first address.
     let wanted = arguments.value("port") == nil ? nil : (try? WorkloadRequest(arguments, defaultService: ""))?.port
     let addresses = facts.listeners.filter { wanted == nil || $0.port == wanted }.compactMap(\.ip)
     guard let address = addresses.first(where: { wanted != nil && !$0.isLoopback }) ?? addresses.first else { return [] }
@@ -152,7 +154,8 @@ struct UnitAttacher {
   // MARK: Words
 
   private var nextStep: String {
-    if case let open = unguardedSockets, !open.isEmpty {
+    let open: [String] = unguardedSockets
+    if !open.isEmpty {
       return "no policy applies to \(open.joined(separator: " and ")) until it listens anew; --now does that"
     }
     if unit.hasPersistentRegistration {

@@ -43,6 +43,7 @@ extension AttachedUnit {
     return found.filter { isWanted($0["ActiveState"]) }.map { kind == .service && isTemplate ? $0["Id"] : unit }.sorted()
   }
 
+  /// Writes the unit's files and reloads systemd. If the loaded unit would still not be captured, it removes them and throws.
   func attach(_ options: Options) throws {
     guard ControlGroup.mountPoint != nil else {
       throw CommandFailure("this host has no cgroup v2 hierarchy; capture by user: mesh-node run --capture host --user NAME")

@@ -32,12 +32,13 @@ struct FirewalldChecks {
       ?? .ok(.firewall, "firewalld admits the ports between nodes")
   }
 
-  func ofGateways(_ listeners: [ListenerInfo], ofNodeAt own: IPAddress) -> [CheckResult] {
+  func ofGateways(_ listeners: [ListenerInfo], ofNodeAt nodeAddress: IPAddress) -> [CheckResult] {
     listeners.filter { ["gateway", "gateway-udp"].contains($0.kind) }.compactMap { listener in
       guard let address = try? SocketAddress(parsing: listener.address), let port = address.port, let ip = address.ip,
         !ip.isLoopback
       else { return nil }
-      let names = ip.isUnspecified ? [zone(of: own)] + zones.filter { !$0.interfaces.isEmpty }.map(\.name) : [zone(of: ip)]
+      let names =
+        ip.isUnspecified ? [zone(of: nodeAddress)] + zones.filter { !$0.interfaces.isEmpty }.map(\.name) : [zone(of: ip)]
       return warning(
         about: [(port, listener.kind == "gateway" ? .tcp : .udp)], in: names, why: "clients do not reach the gateway there")
     }
@@ -53,12 +54,13 @@ struct FirewalldChecks {
         !candidates.contains { $0.admits(port, transport, services: transport == .tcp ? Self.services[port] ?? [] : []) }
       }.map { "\($0.number)/\($0.transport)" }
     }
-    let now = closed(in: zones)
-    let found = now.isEmpty ? closed(in: permanentZones) : now
+    let closedNow = closed(in: zones)
+    let closesOnlyLater: Bool = closedNow.isEmpty
+    let found = closesOnlyLater ? closed(in: permanentZones) : closedNow
     guard !found.isEmpty else { return nil }
     let command = "firewall-cmd --zone=\(names[0]) \(found.map { "--add-port=\($0)" }.joined(separator: " "))"
-    let when = now.isEmpty ? " at its next reload or start" : ""
-    let fix = now.isEmpty ? "\(command) --permanent" : "\(command) && \(command) --permanent"
+    let when = closesOnlyLater ? " at its next reload or start" : ""
+    let fix = closesOnlyLater ? "\(command) --permanent" : "\(command) && \(command) --permanent"
     return .warning(
       .firewall, "firewalld closes \(found.joined(separator: ", ")) in the zone \(names[0])\(when)", why: why, fix: fix)
   }

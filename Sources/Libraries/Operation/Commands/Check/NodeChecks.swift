@@ -85,15 +85,17 @@ enum NodeChecks {
 
   private static func gatewayVIPs(_ status: NodeStatus, capabilities mask: UInt64?) -> [CheckResult] {
     (status.movingAddresses ?? []).compactMap { holding in
-      if let own = holding.obstacles.first(where: { $0.hasPrefix("\(status.node): ") }) {
+      // An obstacle reads `NODE: reason`.
+      if let localObstacle = holding.obstacles.first(where: { $0.hasPrefix("\(status.node): ") }) {
         let needed = netAdminCapability | netRawCapability
-        let lacksRights = status.problems?.contains { $0.code == .missingPrivileges } ?? own.contains("CAP_NET")
-        let grant = mask.map { $0 & needed == needed } == true ? "" : "AmbientCapabilities=CAP_NET_ADMIN CAP_NET_RAW and "
+        let lacksRights = status.problems?.contains { $0.code == .missingPrivileges } ?? localObstacle.contains("CAP_NET")
+        let hasCapabilities: Bool = mask.map { $0 & needed == needed } == true
+        let grant = hasCapabilities ? "" : "AmbientCapabilities=CAP_NET_ADMIN CAP_NET_RAW and "
         let fix =
           lacksRights
           ? "run it as the package does, with \(grant)AF_PACKET among RestrictAddressFamilies" : "see: mesh-node status"
         return .warning(
-          lacksRights ? .rights : .node, "\(holding.address) cannot move to \(own)",
+          lacksRights ? .rights : .node, "\(holding.address) cannot move to \(localObstacle)",
           why: "this node does not stand in for its holder", fix: fix)
       }
       // A problem with the VIP is already reported in the node's notes.

@@ -39,17 +39,18 @@ enum ProblemChecks {
   static func addingMesh(to results: [CheckResult], _ client: AdminClient, _ status: NodeStatus) -> [CheckResult] {
     // A worker node may not read other nodes' reports.
     guard status.nodeClass != "worker", let problems = try? client.call(AdminAPI.traffic).problems else { return results }
-    let foundHere = Set(
+    // This host's checks word these problems differently than `top` does, so the code alone shows a duplicate.
+    let matchedByCode = Set(
       [Problem.Code.noQuorum, .nodeDown, .nodeRefused, .nodeLagging, .singleVoter, .openGuard].map(\.rawValue))
-    let lacking = problems.filter { problem in
+    let notYetListed = problems.filter { problem in
       guard let code = problem.code else { return false }
-      return !results.contains { $0.code == code && (foundHere.contains(code) || problem.message.hasSuffix($0.finding)) }
+      return !results.contains { $0.code == code && (matchedByCode.contains(code) || problem.message.hasSuffix($0.finding)) }
     }
-    let isSkewed = lacking.contains { $0.code == Problem.Code.clockSkew.rawValue }
+    let isSkewed = notYetListed.contains { $0.code == Problem.Code.clockSkew.rawValue }
     var kept = results
     if isSkewed { kept.removeAll { $0.area == .clock && $0.outcome == .ok } }
     return kept
-      + lacking.map { CheckResult(area: .mesh, outcome: .warning, finding: $0.message, remedy: $0.remedy, code: $0.code) }
+      + notYetListed.map { CheckResult(area: .mesh, outcome: .warning, finding: $0.message, remedy: $0.remedy, code: $0.code) }
   }
 
   /// Names the other processes that hold the ports. The node cannot, since only root sees other users' processes.

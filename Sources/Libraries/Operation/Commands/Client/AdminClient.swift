@@ -107,6 +107,7 @@ public struct AdminClient: Sendable {
   func awaitAnswer() throws(CommandFailure) {
     guard isListening, !socket.answers(within: .seconds(3)) else { return }
     Terminal.errorLine("waiting for node \(node), which does not answer …")
+    // `isListening` is asked again after the wait, since a node that has ended meanwhile is not frozen.
     guard isListening, !socket.answers(within: .seconds(60)), isListening else { return }
     throw CommandFailure(
       "node \(node) does not answer, and may be frozen; nothing was sent. To end it: mesh-node stop --node \(node)")
@@ -176,11 +177,11 @@ public struct AdminClient: Sendable {
 
   private func advised(_ failure: CommandFailure) -> CommandFailure {
     var failure = failure
-    failure.advice = { [own = failure.advice] in
+    failure.advice = { [earlierAdvice = failure.advice] in
       let running = all.filter { $0.node != node && $0.isListening }.map(\.node)
-      guard !running.isEmpty else { return own?() }
+      guard !running.isEmpty else { return earlierAdvice?() }
       let choice = "other nodes on this host: \(running.joined(separator: ", ")); choose one with --node NAME"
-      return [own?(), choice].compactMap(\.self).joined(separator: "\n")
+      return [earlierAdvice?(), choice].compactMap(\.self).joined(separator: "\n")
     }
     return failure
   }

@@ -89,6 +89,7 @@ struct AdminSocket: Sendable {
         "no permission for \(path); use sudo, or run this as the user that started node \(node)"
           + (registrationPath.map { ", or make sure that the node runs and that this user can reach \($0)" } ?? ""))
     case ENOENT, ECONNREFUSED:
+      // A node that has no directory here, and whose address this host lacks, runs on another host.
       if let address, code == ENOENT, !AddressForm.isLoopback(address), !fileExists(String(path.dropLast("/admin.sock".count))),
         !ClusterFile.addressesOfThisHost().contains(address)
       {

@@ -72,7 +72,9 @@ final class ClusterFileChoice: Sendable {
     let installed = InstalledNode.clusterFile
     guard files.exists(installed) else { return .only(local) }
     guard files.exists(local), !files.areSame(local, installed) else { return .only(installed) }
-    return scope != .stoppedNode && !files.hasRunningNode(local) && files.hasRunningNode(installed) ? .installed : .local
+    guard scope != .stoppedNode else { return .local }
+    let runsOnlyInstalledNode: Bool = !files.hasRunningNode(local) && files.hasRunningNode(installed)
+    return runsOnlyInstalledNode ? .installed : .local
   }
 
   private static func hasRunningNode(_ path: String) -> Bool {

@@ -109,6 +109,7 @@ public struct Arguments: Sendable {
     return UsageError("'\(command.path)' takes no argument '\(word)'; specify a node with --node\(namespace)")
   }
 
+  /// The option that a word names, and the value in the same word, as in `--name=value` or `-svalue`.
   private static func find(
     _ word: String, in options: [CommandOption], command: String
   ) throws(UsageError) -> (CommandOption, attached: String?) {

@@ -46,11 +46,13 @@ enum Completer {
     var prefix = ""
     var candidates = Candidates()
     if line.optionAwaitingValue == nil, !line.isPastOptions, current.hasPrefix("-"), let equals = current.firstIndex(of: "=") {
+      // `--option=VALUE`
       prefix = String(current[...equals])
       if let option = line.option(spelled: String(current[..<equals])) { candidates = line.values(of: option) }
     } else if !current.hasPrefix("-"), line.optionAwaitingValue == nil, line.takesObjects,
       let slash = current.firstIndex(of: "/")
     {
+      // `KIND/NAME`
       prefix = String(current[...slash])
       candidates.names = [.objects(kind: String(current[..<slash]))]
     } else {

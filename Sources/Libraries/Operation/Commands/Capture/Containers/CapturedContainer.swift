@@ -16,7 +16,7 @@ final class CapturedContainer {
   private let container: Container
   private let follower: FollowerLink?
   /// The registration last sent to the node.
-  private var told: WorkloadRequest?
+  private var lastSent: WorkloadRequest?
   /// Nil until the first registration, which a probe should not delay.
   private var nextProbe: ContinuousClock.Instant?
   private var isBlocked: Bool = false
@@ -30,6 +30,7 @@ final class CapturedContainer {
     follower = try FollowerLink()
     container = try Container(joining: process)
     let address = try given.address.map(Command.applicationAddress) ?? container.address
+    // How the ports that the workload has not declared are captured; nil if they are not.
     var otherPorts =
       if let follower { follower.order.guardedPorts } else { OtherPorts?(given.ports.isEmpty ? .guarded : .named) }
     // A rootless container's published ports are reached through loopback.
@@ -88,7 +89,8 @@ final class CapturedContainer {
       tellNode(connection)
       if !follower.report.isWithdrawn { follower.withdraw(connection) }
       Signals.wait(on: [node, link], timeout: .seconds(1))
-      guard Signals.pending().allSatisfy({ ![SIGTERM, SIGINT, SIGHUP].contains($0) }), (try? connection.events()) != nil else {
+      let isToldToStop: Bool = Signals.pending().contains { [SIGTERM, SIGINT, SIGHUP].contains($0) }
+      guard !isToldToStop, (try? connection.events()) != nil else {
         return
       }
       follower.readOrder()
@@ -98,9 +100,12 @@ final class CapturedContainer {
   private func tellNode(_ connection: RegistrationConnection) {
     let request = connection.request
     // If the connection is closed, the next registration sends the updated request.
-    guard connection.descriptor != nil else { return told = request }
-    guard told?.notReady != request.notReady || told?.container != request.container else { return }
-    if (try? connection.client.call(AdminAPI.updateWorkload, request, timeout: .seconds(5))) != nil { told = request }
+    guard connection.descriptor != nil else {
+      lastSent = request
+      return
+    }
+    guard lastSent?.notReady != request.notReady || lastSent?.container != request.container else { return }
+    if (try? connection.client.call(AdminAPI.updateWorkload, request, timeout: .seconds(5))) != nil { lastSent = request }
   }
 
   private func probe() {

@@ -24,12 +24,12 @@ extension AttachedContainers {
       guard engine.hasSocket else { continue }
       do { found.append((engine, try engine.containers(selector))) } catch { failure = error }
     }
-    let having = found.filter { !$0.containers.isEmpty }
-    if having.count == 1 { return having[0] }
+    let withContainers = found.filter { !$0.containers.isEmpty }
+    if withContainers.count == 1 { return withContainers[0] }
     if let failure { throw failure }
     if found.count == 1 { return found[0] }
     // A project that is not up yet is most likely Docker's.
-    if case .project = selector, having.isEmpty, let docker = found.first { return docker }
+    if case .project = selector, withContainers.isEmpty, let docker = found.first { return docker }
     let sockets = "\(ContainerEngine.docker.socketPath) and \(ContainerEngine.podman.socketPath)"
     throw CommandFailure("\(found.isEmpty ? "neither" : "each") of \(sockets) has an engine; name one: --engine-socket PATH")
   }
@@ -42,7 +42,9 @@ extension AttachedContainers {
       throw CommandFailure("systemd does not run here; keep this command running with --foreground")
     }
     let containers = all.filter(plan.selects)
-    guard plan.guardRules == nil || !containers.isEmpty || plan.arguments.contains(where: { $0.hasPrefix("--port=") }) else {
+    let failsClosed: Bool = plan.guardRules != nil
+    let arePortsKnown: Bool = !containers.isEmpty || plan.arguments.contains { $0.hasPrefix("--port=") }
+    if failsClosed, !arePortsKnown {
       throw UsageError("there is no such container yet; say which ports --fail-closed should protect: --port PORT")
     }
     try refuseSecondAttachment(of: containers, among: plan.engine)
@@ -54,7 +56,7 @@ extension AttachedContainers {
     for (path, text) in files(arguments: arguments, socketUnit: plan.engine.socketUnit) { try UnitFile.write(text, to: path) }
     try Systemctl.run("enable", unit)
     try Systemctl.run("restart", unit)
-    if plan.guardRules == nil { ContainerGuard.lift(selector) }
+    if !failsClosed { ContainerGuard.lift(selector) }
     try await comparison.requireSame(unit: unit)
     let absence = containers.isEmpty ? "there is none yet" : "none runs"
     let state =
@@ -117,12 +119,14 @@ extension AttachedContainers {
 
   /// Refuses an unintended shared service name, since two databases under one name would each get half of the writes.
   private func refuseSharing(_ plan: ContainerPlan, _ containers: [EngineContainer]) throws {
-    let own = Set(containers.compactMap { try? plan.request(for: $0).service })
-    let others = try plan.client.call(AdminAPI.workloads).filter {
-      $0.namespace == plan.namespace && $0.health != "leaving" && (own.isEmpty || own.contains($0.service ?? $0.serviceAccount))
+    let projectServices = Set(containers.compactMap { try? plan.request(for: $0).service })
+    let clashing = try plan.client.call(AdminAPI.workloads).filter { workload in
+      guard workload.namespace == plan.namespace, workload.health != "leaving" else { return false }
+      // A project without containers yet may get any service name, so every workload of the namespace counts.
+      return projectServices.isEmpty || projectServices.contains(workload.service ?? workload.serviceAccount)
     }
-    guard !others.isEmpty else { return }
-    let names = Set(others.map { "\($0.service ?? $0.serviceAccount) on \($0.node)" }).sorted().joined(separator: ", ")
+    guard !clashing.isEmpty else { return }
+    let names = Set(clashing.map { "\($0.service ?? $0.serviceAccount) on \($0.node)" }).sorted().joined(separator: ", ")
     throw CommandFailure(
       "the namespace \(plan.namespace) has \(names) already\n"
         + "to share these services and their identities, add --join; to keep the project apart, add --namespace NAME")
@@ -144,8 +148,10 @@ extension AttachedContainers {
   }
 
   func requireAttached() throws {
-    // `attach --foreground` leaves only its fail-closed rules behind, so removing those also counts.
-    guard !Self.all.contains(self), !ContainerGuard.lift(selector) else { return }
+    if Self.all.contains(self) { return }
+    // `attach --foreground` leaves only its fail-closed rules behind. They are removed here, and count as an attachment.
+    let hadGuardRules: Bool = ContainerGuard.lift(selector)
+    if hadGuardRules { return }
     let attached = Self.all.map(\.selector.option).joined(separator: ", ")
     throw CommandFailure("\(selector) is not attached; \(attached.isEmpty ? "no container is" : "these are: \(attached)")")
   }

@@ -24,7 +24,11 @@ struct ContainerComparison {
       let problem = ContainerProblems(plan: plan).blocked(container)
       throw CommandFailure("nothing was attached: \(problem.text)\n\(problem.remedy ?? "")")
     }
-    let listening = containers.filter { !$0.listeningPorts.isDisjoint(with: (try? plan.request(for: $0).ports) ?? []) }
+    let listening = containers.filter { container in
+      let listeningPorts: Set<UInt16> = container.listeningPorts
+      let declaredPorts: [UInt16] = (try? plan.request(for: container).ports) ?? []
+      return declaredPorts.contains { listeningPorts.contains($0) }
+    }
     serving = Set(listening.filter { plan.condition(of: $0) == nil }.map(\.name))
   }
 

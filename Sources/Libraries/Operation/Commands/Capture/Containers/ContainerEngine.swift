@@ -42,6 +42,7 @@ struct ContainerEngine {
     guard let summaries: [EngineContainer.Summary] = try get("/containers/json?all=1") else {
       throw failure("it has no /containers/json")
     }
+    // The summary of a Nomad task or a pod's network holder does not show whether it is wanted, so its details are read too.
     return try summaries.compactMap { summary in
       let labels = summary.labels ?? [:]
       guard let name = summary.name,

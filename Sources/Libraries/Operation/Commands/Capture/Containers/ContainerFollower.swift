@@ -8,8 +8,10 @@ import Problems
 
 /// Keeps one `mesh-node attach --pid` running for each selected container, and tells it what the engine knows.
 final class ContainerFollower {
+  /// What is known of one container, and of the `attach --pid` child that captures it.
   private struct Followed {
     var container: EngineContainer
+    /// When the container was first seen, in milliseconds since 1970.
     var since = UInt64(max(0, Date().timeIntervalSince1970) * 1000)
     /// Whether the container started while being watched, but without the OCI runtime pausing it for capture.
     var isUnheld: Bool = false
@@ -21,7 +23,7 @@ final class ContainerFollower {
     var child: ChildProcess?
     var nextAttempt: ContinuousClock.Instant = .now
     var link: FollowerSocket?
-    var told: FollowerSocket.Order?
+    var lastOrder: FollowerSocket.Order?
     var report = FollowerSocket.Report()
     var stoppingUntil: ContinuousClock.Instant?
     /// The connection of the waiting OCI runtime, which starts or signals the container once this is closed.
@@ -44,7 +46,7 @@ final class ContainerFollower {
   /// The watched containers, keyed by the PID of each.
   private var followed: [pid_t: Followed] = [:]
   /// Connections of the runtime that have not named their container yet.
-  private var unread: [FollowerSocket] = []
+  private var newRuntimes: [FollowerSocket] = []
   private var nodeLastSeen: ContinuousClock.Instant = .now
   private var reported: [String] = []
   private var hasListed: Bool = false
@@ -70,18 +72,18 @@ final class ContainerFollower {
     ServiceManager.notify("READY=1")
     while !Signals.pending().contains(where: [SIGTERM, SIGINT, SIGHUP].contains) {
       reapChildren()
-      let news = watch.takeNews()
-      take(news)
+      let update = watch.takeNews()
+      take(update)
       while let (connection, process) = listener.accept() { admit(connection, of: process) }
       readRuntimes()
       readReports()
       releaseWithoutNode()
-      let reasons = [news.problem].compactMap(\.self) + followed.keys.sorted().compactMap(reconcile)
+      let reasons = [update.problem].compactMap(\.self) + followed.keys.sorted().compactMap(reconcile)
       updatePredecessors()
       let unexposed = exposure.reconcile(followed.values.filter(\.report.isRegistered).map(\.container), plan)
       log(reasons + unexposed.map(\.text))
       if .now >= nextReport { tellNode(besides: unexposed) }
-      let sockets = unread + followed.values.flatMap { [$0.link, $0.waiting] }.compactMap(\.self)
+      let sockets = newRuntimes + followed.values.flatMap { [$0.link, $0.waiting] }.compactMap(\.self)
       Signals.wait(
         on: [listener.descriptor, watch.descriptor] + sockets.map(\.descriptor), timeout: min(Self.tick, addresses.pause))
     }
@@ -104,43 +106,49 @@ final class ContainerFollower {
     }
   }
 
-  private func take(_ news: EngineWatch.News) {
-    for container in news.containers ?? [] {
+  /// Follows the engine's new containers, notes stop signals, and forgets the containers that have ended and have no child.
+  private func take(_ update: EngineWatch.News) {
+    for container in update.containers ?? [] {
       guard let process = container.process else { continue }
-      var one = followed[process] ?? Followed(container: container, isUnheld: hasListed)
+      var entry = followed[process] ?? Followed(container: container, isUnheld: hasListed)
       // Restart the child, so that the container registers again under its new names.
-      if one.container.hasOtherRivals(than: container) { one.child?.signal(SIGTERM) }
-      if one.container.hasOtherBindings(than: container) { one.unpublishedPorts = plan.unpublishedPorts(of: container) }
-      one.container = container
-      if container.condition == nil { one.wasHealthy = true }
-      followed[process] = one
+      if entry.container.hasOtherRivals(than: container) { entry.child?.signal(SIGTERM) }
+      if entry.container.hasOtherBindings(than: container) { entry.unpublishedPorts = plan.unpublishedPorts(of: container) }
+      entry.container = container
+      if container.condition == nil { entry.wasHealthy = true }
+      followed[process] = entry
     }
-    if let containers = news.containers {
+    if let containers = update.containers {
       hasListed = true
       listed = containers
-      predecessors.addressesInUse = news.addressesInUse
+      predecessors.addressesInUse = update.addressesInUse
     }
-    predecessors.note(news.signals)
-    for (process, one) in followed {
-      if news.signals.contains(where: { $0.stops(one.container, knownSince: one.since) }) {
+    predecessors.note(update.signals)
+    for (process, entry) in followed {
+      if update.signals.contains(where: { $0.stops(entry.container, knownSince: entry.since) }) {
         followed[process]?.stoppingUntil = .now + Self.stopTimeout
       }
       // The PID of an exited process may soon be reused.
-      let isListed = news.containers?.contains { $0.process == process } ?? true
-      let hasEnded = one.container.network == nil || (!isListed && one.waiting == nil)
-      guard one.child == nil, hasEnded else { continue }
-      predecessors.note(one.container, hasEnded: true)
+      let isListed = update.containers?.contains { $0.process == process } ?? true
+      let hasEnded = entry.container.network == nil || (!isListed && entry.waiting == nil)
+      guard entry.child == nil, hasEnded else { continue }
+      predecessors.note(entry.container, hasEnded: true)
       followed[process] = nil
     }
   }
 
+  /// A connection comes either from one of the `attach --pid` children, or from an OCI runtime.
   private func admit(_ connection: FollowerSocket, of process: pid_t) {
-    guard let key = followed.first(where: { $0.value.child?.pid == process })?.key else { return unread.append(connection) }
+    guard let key = followed.first(where: { $0.value.child?.pid == process })?.key else {
+      return newRuntimes.append(connection)
+    }
     followed[key]?.link = connection
   }
 
+  /// Reads each new runtime's one message. The runtime goes on when its connection closes, so it waits only if it is stored in
+  /// `Followed.waiting`.
   private func readRuntimes() {
-    unread = unread.filter { runtime in
+    newRuntimes = newRuntimes.filter { runtime in
       switch runtime.receive(FollowerSocket.Step.self) {
       case nil: return !runtime.hasEnded
       case .start(let process, let directory):
@@ -149,7 +157,7 @@ final class ContainerFollower {
         }
       case .startInPodman(let container): hold(container, runtime, inPodman: true)
       case .signal(let process, let number):
-        guard let one = followed[process], one.link != nil, one.container.isStopped(by: number) else { break }
+        guard let entry = followed[process], entry.link != nil, entry.container.isStopped(by: number) else { break }
         followed[process]?.stoppingUntil = .now + Self.stopTimeout
         followed[process]?.waiting = runtime
       }
@@ -163,71 +171,85 @@ final class ContainerFollower {
     followed[process]?.isUnheld = false
   }
 
+  /// Reads the children's reports. The child of a container that has ended is handed over to `predecessors`.
   private func readReports() {
-    for (process, one) in followed {
-      guard let report = one.link?.receive(FollowerSocket.Report.self) else { continue }
+    for (process, entry) in followed {
+      guard let report = entry.link?.receive(FollowerSocket.Report.self) else { continue }
       followed[process]?.report = report
-      guard report.hasEnded == true, let child = one.child else { continue }
-      predecessors.note(one.container, isStopping: one.isStopping)
-      predecessors.keep(.init(container: one.container, network: one.network, child: child, link: one.link, since: one.since))
+      guard report.hasEnded == true, let child = entry.child else { continue }
+      predecessors.note(entry.container, isStopping: entry.isStopping)
+      predecessors.keep(
+        .init(container: entry.container, network: entry.network, child: child, link: entry.link, since: entry.since))
       followed[process] = nil
     }
-    for one in followed.values { predecessors.note(one.container, isStopping: one.isStopping) }
+    for entry in followed.values { predecessors.note(entry.container, isStopping: entry.isStopping) }
     let serving = followed.values.filter { $0.child != nil && !$0.isStopping }
     neighbours = addresses.neighbours(
       among: serving.map(\.container), registered: serving.count(where: \.report.isRegistered), plan)
   }
 
   private func updatePredecessors() {
-    let staying = followed.values.filter { !$0.isStopping }
+    let running = followed.values.filter { !$0.isStopping }
     predecessors.update(
-      successors: staying.map(\.container) + listed.filter(\.extras.isPending),
-      registered: Set(staying.filter(\.report.isRegistered).map { plan.workloadName(of: $0.container) }))
+      successors: running.map(\.container) + listed.filter(\.extras.isPending),
+      registered: Set(running.filter(\.report.isRegistered).map { plan.workloadName(of: $0.container) }))
   }
 
   /// As for a unit, traffic bypasses the mesh while the node is stopped, unless `--fail-closed` forbids that.
   private func releaseWithoutNode() {
     let waiting = followed.values.filter { !$0.report.isRegistered }.compactMap(\.child)
-    guard plan.guardRules == nil, !waiting.isEmpty, !plan.client.isListening else { return nodeLastSeen = .now }
+    let failsOpen: Bool = plan.guardRules == nil
+    guard failsOpen, !waiting.isEmpty, !plan.client.isListening else {
+      // The grace period runs only while a child waits for a node that is down.
+      nodeLastSeen = .now
+      return
+    }
     if .now >= nodeLastSeen + Self.nodeGracePeriod { for child in waiting { child.signal(SIGTERM) } }
   }
 
   /// Updates a container's `attach --pid` child, or starts it. Returns the reason if the container stays outside the mesh.
   private func reconcile(_ process: pid_t) -> String? {
-    guard var one = followed[process] else { return nil }
-    defer { followed[process] = one }
-    _ = one.waiting?.receive(FollowerSocket.Step.self)
-    if one.link?.hasEnded == true { one.link = nil }
-    let isStopping = one.isStopping
-    if one.report.isRegistered || isStopping { one.lastCaptured = .now }
-    let runtimeMayProceed: Bool = isStopping ? one.report.isWithdrawn : one.report.isRegistered
-    if runtimeMayProceed || one.waiting?.hasEnded == true { one.waiting = nil }
-    var order = plan.order(for: one.container, wasHealthy: one.wasHealthy, isStopping: isStopping)
-    order.formerAddresses = predecessors.formerAddresses(for: one.container)
+    guard var entry = followed[process] else { return nil }
+    defer { followed[process] = entry }
+    // Reading only serves to notice that the runtime has closed its connection.
+    _ = entry.waiting?.receive(FollowerSocket.Step.self)
+    if entry.link?.hasEnded == true { entry.link = nil }
+    let isStopping = entry.isStopping
+    if entry.report.isRegistered || isStopping { entry.lastCaptured = .now }
+    let runtimeMayProceed: Bool = isStopping ? entry.report.isWithdrawn : entry.report.isRegistered
+    if runtimeMayProceed || entry.waiting?.hasEnded == true { entry.waiting = nil }
+    var order = plan.order(for: entry.container, wasHealthy: entry.wasHealthy, isStopping: isStopping)
+    order.formerAddresses = predecessors.formerAddresses(for: entry.container)
     order.neighbours = neighbours
-    order.unpublishedPorts = one.unpublishedPorts
-    if let link = one.link, exchange(&one.told, with: order) != order { link.send(order) }
-    guard one.child == nil, .now >= one.nextAttempt else { return nil }
-    if isCapturedWithAnother(one.container) {
-      one.waiting = nil
-      one.lastCaptured = .now
+    order.unpublishedPorts = entry.unpublishedPorts
+    if let link = entry.link, entry.lastOrder != order {
+      entry.lastOrder = order
+      link.send(order)
+    }
+    guard entry.child == nil, .now >= entry.nextAttempt else { return nil }
+    if isCapturedWithAnother(entry.container) {
+      entry.waiting = nil
+      entry.lastCaptured = .now
       return nil
     }
-    if let obstacle = plan.obstacle(one.container) {
-      one.waiting = nil
+    if let obstacle = plan.obstacle(entry.container) {
+      entry.waiting = nil
       return obstacle
     }
     // Unless fail-closed, do not capture while the node is down: the container's connections would hang.
     guard plan.guardRules != nil || plan.client.isListening else {
-      return "\(one.container.name) waits for node \(plan.client.node)"
+      return "\(entry.container.name) waits for node \(plan.client.node)"
     }
-    one.network = one.container.network
-    guard one.network != nil, predecessors.release(one.network) else { return nil }
-    one.unpublishedPorts = plan.unpublishedPorts(of: one.container)
-    do { one.child = try start(process, one.container) } catch { return "\(error)" }
+    entry.network = entry.container.network
+    guard entry.network != nil else { return nil }
+    let isNetworkFree: Bool = predecessors.release(entry.network)
+    guard isNetworkFree else { return nil }
+    entry.unpublishedPorts = plan.unpublishedPorts(of: entry.container)
+    do { entry.child = try start(process, entry.container) } catch { return "\(error)" }
     return nil
   }
 
+  /// Whether the container has joined the network of another one that owns that network, or is captured already.
   private func isCapturedWithAnother(_ container: EngineContainer) -> Bool {
     guard container.isGuestInNetwork, let network = container.network else { return false }
     return followed.values.contains {

@@ -55,6 +55,7 @@ struct ContainerHold {
   private func hold(_ step: FollowerSocket.Step) {
     for follower in followers { follower.send(step) }
     let deadline = ContinuousClock.now + Self.captureTimeout
+    // A follower answers by closing the connection, which ends this wait.
     for follower in followers { _ = follower.receive(FollowerSocket.Report.self, within: max(.zero, deadline - .now)) }
   }
 
@@ -62,9 +63,9 @@ struct ContainerHold {
   private static func engineDirectory(of bundle: String) throws -> String {
     let limits = JSONValue.Limits(bytes: 16 << 20, depth: 64, values: 1 << 20)
     let config = try JSONValue(parsing: readFile("\(bundle)/config.json", bytesMax: limits.bytes), limits: limits)
-    let own = "/containers/\(bundle.split(separator: "/").last ?? "")/"
+    let containerFolder = "/containers/\(bundle.split(separator: "/").last ?? "")/"
     for case let path? in (config["mounts"]?.array ?? []).map({ $0["source"]?.string }) {
-      if let range = path.firstRange(of: own) { return String(path[..<range.upperBound]) }
+      if let range = path.firstRange(of: containerFolder) { return String(path[..<range.upperBound]) }
     }
     throw CommandFailure("\(bundle) mounts no file of Docker's")
   }

@@ -115,9 +115,8 @@ struct ContainerPlan {
   var isOfProject: Bool { if case .project = workloads { true } else { false } }
 
   func selects(_ container: EngineContainer) -> Bool {
-    guard selector.matches(name: container.name, labels: container.labels),
-      (onlyProject ?? container.project) == container.project
-    else { return false }
+    guard selector.matches(name: container.name, labels: container.labels) else { return false }
+    if let onlyProject, container.project != onlyProject { return false }
     return if case .project(let project) = workloads { project.reasonToSkip(container) == nil } else { true }
   }
 
@@ -132,14 +131,15 @@ struct ContainerPlan {
     do {
       let request = try request(for: container)
       try Server.code.validate(request, nodeAddress: "127.0.0.1")
-      return request.ports.isEmpty || container.network?.isRootless != true ? nil : "\(container.name) \(Container.rootless)"
+      let isRootlessServer: Bool = !request.ports.isEmpty && container.network?.isRootless == true
+      return isRootlessServer ? "\(container.name) \(Container.rootless)" : nil
     } catch {
       return "\(container.name): \((error as? AdminFailure)?.message ?? (error as? UsageError)?.message ?? "\(error)")"
     }
   }
 
   func request(for container: EngineContainer) throws -> WorkloadRequest {
-    try WorkloadRequest(Arguments(describe(container), for: .run))
+    try WorkloadRequest(Arguments(runArguments(container), for: .run))
   }
 
   func workloadName(of container: EngineContainer) -> String {
@@ -150,9 +150,9 @@ struct ContainerPlan {
     }
   }
 
-  private func describe(_ container: EngineContainer) -> [String] {
-    let own: [String] = if case .project(let project) = workloads { project.arguments(for: container) } else { [] }
-    return shared.filter { $0 != "--fail-closed" } + own + ["--name=\(workloadName(of: container))"]
+  private func runArguments(_ container: EngineContainer) -> [String] {
+    let ofService: [String] = if case .project(let project) = workloads { project.arguments(for: container) } else { [] }
+    return shared.filter { $0 != "--fail-closed" } + ofService + ["--name=\(workloadName(of: container))"]
   }
 
   /// The arguments of `attach --pid` for the container.
@@ -161,7 +161,7 @@ struct ContainerPlan {
     let published = container.published(at: nodeAddress).filter { request?.ports.contains($0.value) == true }
     var labels = published.map { "\(PublishedPorts.label(ofHostPort: $0.key))=\($0.value)" }
     if isOfProject { labels += ComposeProject.aliases(of: container).map { "\(ContainerLabels.key(ofAlias: $0))=" } }
-    return describe(container) + labels.map { "--label=\($0)" }
+    return runArguments(container) + labels.map { "--label=\($0)" }
   }
 
   func unpublishedPorts(of container: EngineContainer) -> [ClosedRange<UInt16>] {
@@ -204,7 +204,8 @@ extension ContainerSelector {
 
   /// The selectors that the arguments name.
   ///
-  /// - Parameter areLabelsOne: whether several labels form the given joint selector. If not, each label is a selector of its own.
+  /// - Parameter areLabelsOne: is given the selector that requires all the labels at once, and says whether that one is meant.
+  ///   If not, each label is a selector of its own.
   static func all(in arguments: Arguments, areLabelsOne: (ContainerSelector) -> Bool = { _ in true }) throws
     -> [ContainerSelector]
   {

@@ -25,6 +25,8 @@ struct ContainerRuntime {
     Systemctl.isRunning && (try? Systemctl.property("ActiveState", of: unit)) == "active"
   }
 
+  /// The wrapper of runc. It calls `container-runtime hold` for `… start ID`, and for `… kill ID SIGNAL` unless that is
+  /// SIGKILL. `second` and `third` are counted from the last argument, and the bundle is the folder of the `--log` file.
   private static func script(_ program: String) -> String {
     """
     #!/bin/sh
@@ -45,7 +47,7 @@ struct ContainerRuntime {
 
   /// Installs the runtime in Docker, and returns the lines to print.
   func install(isDryRun: Bool) async throws -> [String] {
-    var (file, before) = try daemonFile()
+    var (file, originalBytes) = try daemonFile()
     try file.install(Self.scriptPath)
     let restart = try reasonToRestart()
     var lines = [
@@ -53,28 +55,33 @@ struct ContainerRuntime {
       "\(DockerDaemonFile.path): the runtime \"mesh\", as the default",
     ]
     if restart == nil { lines.append("systemctl reload docker, which restarts no container") }
-    let due = try hasRuntimeAsDefault() ? [] : [restart].compactMap(\.self)
-    guard !isDryRun else { return ["for Docker, this would write and run:"] + lines.map { "  \($0)" } + due }
+    let restartNotice = try hasRuntimeAsDefault() ? [] : [restart].compactMap(\.self)
+    guard !isDryRun else { return ["for Docker, this would write and run:"] + lines.map { "  \($0)" } + restartNotice }
     try replaceFile(Self.scriptPath, with: Array(Self.script(ContainerHold.quotedProgram()).utf8), mode: 0o755)
     try write(Array(file.text.utf8))
-    if restart == nil { try await reload(orRestore: before) { $0 == DockerDaemonFile.runtime } }
-    return lines + due + ["containers get it when they are made; for those that exist: docker compose up -d --force-recreate"]
+    if restart == nil { try await reload(orRestore: originalBytes) { $0 == DockerDaemonFile.runtime } }
+    return lines + restartNotice + [
+      "containers get it when they are made; for those that exist: docker compose up -d --force-recreate"
+    ]
   }
 
+  /// Makes runc the default again, and returns the lines to print. The script stays while a container may still need it.
   func remove(isDryRun: Bool) async throws -> [String] {
-    var (file, before) = try daemonFile()
+    var (file, originalBytes) = try daemonFile()
     let restart = try reasonToRestart()
     // Until its restart, Docker gives the runtime to every new container.
-    let due = try hasRuntimeAsDefault() ? restart : nil
+    let restartNotice = try hasRuntimeAsDefault() ? restart : nil
     let users = try engine.containers { _, _ in true }.filter { $0.runtime == DockerDaemonFile.runtime }.map(\.name).sorted()
-    let isInUse = !users.isEmpty || due != nil
+    let isInUse = !users.isEmpty || restartNotice != nil
     file.remove(isInUse: isInUse)
     if !isDryRun {
       try write(Array(file.text.utf8))
-      if restart == nil { try await reload(orRestore: before) { $0 != DockerDaemonFile.runtime } }
+      if restart == nil { try await reload(orRestore: originalBytes) { $0 != DockerDaemonFile.runtime } }
       if !isInUse { unlink(Self.scriptPath) }
     }
-    if let due { return [due, "new containers get runc after that; \(Self.scriptPath) stays until you run this again then"] }
+    if let restartNotice {
+      return [restartNotice, "new containers get runc after that; \(Self.scriptPath) stays until you run this again then"]
+    }
     let removal = isDryRun ? "would be removed" : "is removed"
     let rest =
       users.isEmpty
@@ -111,14 +118,14 @@ struct ContainerRuntime {
   }
 
   /// A file that Docker refuses would keep it from starting at the next boot, so that is rolled back.
-  private func reload(orRestore before: [UInt8], until isDone: (String?) -> Bool) async throws {
+  private func reload(orRestore originalBytes: [UInt8], until isDone: (String?) -> Bool) async throws {
     _ = try? Systemctl.run("reload", "docker.service")
     let deadline = ContinuousClock.now + Self.reloadTimeout
     while ContinuousClock.now < deadline {
       if let runtime = try? engine.defaultRuntime(), isDone(runtime) { return }
       try await Task.sleep(for: .milliseconds(100))
     }
-    try write(before)
+    try write(originalBytes)
     throw CommandFailure("Docker has not taken the change, so \(DockerDaemonFile.path) is as before; see: journalctl -u docker")
   }
 }

@@ -9,6 +9,7 @@ import Synchronization
 ///
 /// It has a thread of its own: the engine does not answer for a container that is starting, and that start may wait for `ContainerFollower`.
 final class EngineWatch: @unchecked Sendable {
+  /// What has happened since the follower last asked.
   struct News {
     /// Nil if the containers have not changed.
     var containers: [EngineContainer]?
@@ -32,7 +33,8 @@ final class EngineWatch: @unchecked Sendable {
 
   // Confined to the thread.
   private let plan: ContainerPlan
-  private let closed: (rules: ContainerGuard, host: Nftables)?
+  /// The rules of `--fail-closed`, and the host's nftables; nil without that option.
+  private let failClosed: (rules: ContainerGuard, host: Nftables)?
   private var events: BlockingConnection?
   private var unread: [UInt8] = []
   private var interfaces: Set<UInt32> = []
@@ -40,8 +42,8 @@ final class EngineWatch: @unchecked Sendable {
 
   init(_ plan: ContainerPlan) throws {
     self.plan = plan
-    closed = try plan.guardRules.map { ($0, try Nftables()) }
-    if let closed { try closed.rules.loadGate(admitting: [], by: closed.host) }
+    failClosed = try plan.guardRules.map { ($0, try Nftables()) }
+    if let failClosed { try failClosed.rules.loadGate(admitting: [], by: failClosed.host) }
     (descriptor, wakeDescriptor) = try Socket.pair()
   }
 
@@ -60,6 +62,7 @@ final class EngineWatch: @unchecked Sendable {
 
   private func run() {
     while true {
+      // `readEvents` and `restoreGate` do their work, and each says whether the containers have to be listed again.
       if readEvents() || restoreGate() || interfaces != NetworkNamespace.ownInterfaces || .now >= nextLook { look() }
       var entry = pollfd(fd: events?.descriptor ?? -1, events: Int16(POLLIN), revents: 0)
       _ = poll(&entry, 1, Int32(Self.tick.inMilliseconds))
@@ -86,11 +89,12 @@ final class EngineWatch: @unchecked Sendable {
 
   /// Restores the fail-closed rules. Returns whether another program had removed them.
   private func restoreGate() -> Bool {
-    guard let closed, !closed.rules.hasGate(closed.host) else { return false }
-    try? closed.rules.loadGate(admitting: [], by: closed.host)
+    guard let failClosed, !failClosed.rules.hasGate(failClosed.host) else { return false }
+    try? failClosed.rules.loadGate(admitting: [], by: failClosed.host)
     return true
   }
 
+  /// Lists the containers, updates the fail-closed rules for them, and passes the list on. After a failure it retries soon.
   private func look() {
     // Read the interfaces before querying the engine. The engine locks a container while starting it, so its later reply
     // includes every selected container that has one of these interfaces. No such container is then taken for an unselected one.
@@ -101,9 +105,9 @@ final class EngineWatch: @unchecked Sendable {
       guard !plan.engine.isStopped else { throw CommandFailure("the container engine is stopped") }
       if events == nil { events = try? plan.engine.events() }
       let containers = try plan.engine.containers(plan.selector).filter(plan.selects)
-      if let closed {
-        for network in containers.compactMap(\.network) where !network.isOwn { try closed.rules.loadSeal(in: network) }
-        try closed.rules.loadGate(admitting: interfaces, by: closed.host)
+      if let failClosed {
+        for network in containers.compactMap(\.network) where !network.isOwn { try failClosed.rules.loadSeal(in: network) }
+        try failClosed.rules.loadGate(admitting: interfaces, by: failClosed.host)
       }
       let addresses = try plan.engine.addressesInUse()
       if events != nil { nextLook = .now + Self.quietInterval }

@@ -13,6 +13,7 @@ final class LabelExposure: Sendable {
   }
 
   private enum State {
+    /// `after` is the failure of the previous run, which is reported until this run ends.
     case running(after: String?)
     case done
     case failed(String, retry: ContinuousClock.Instant)
@@ -29,13 +30,13 @@ final class LabelExposure: Sendable {
   /// - Parameter containers: the captured containers.
   func reconcile(_ containers: [EngineContainer], _ plan: ContainerPlan) -> [Problem] {
     let wishes = Set(containers.compactMap { Self.wish(of: $0, plan) })
-    let known = states.withLock { states in
+    let currentStates = states.withLock { states in
       states = states.filter { wishes.contains($0.key) }
       return states
     }
     return wishes.sorted { $0.service < $1.service }.compactMap { wish in
       var failure: String?
-      switch known[wish] {
+      switch currentStates[wish] {
       case nil: start(wish, after: nil)
       case .done: break
       case .running(let earlier): failure = earlier

@@ -26,6 +26,7 @@ struct Predecessors {
 
   var children: [ChildProcess] { lingering.map(\.child) }
 
+  /// Expects a replacement for a container that is stopping, and none for one that runs on.
   mutating func note(_ container: EngineContainer, isStopping: Bool) {
     if isStopping {
       note(container, hasEnded: false)
@@ -62,6 +63,8 @@ struct Predecessors {
     return holders.isEmpty
   }
 
+  /// Tells each lingering `attach --pid` whether it should still wait for a successor.
+  ///
   /// - Parameters:
   ///   - successors: the containers that run and do not stop, or are about to start.
   ///   - registered: the names of the workloads that run. Each has taken the place of its predecessor of the same name.
@@ -73,7 +76,9 @@ struct Predecessors {
       order.formerAddresses = formerAddresses(for: one.container)
       order.awaitsSuccessor =
         one.container.process.map(replacements.has) == true && !registered.contains(plan.workloadName(of: one.container))
-      if exchange(&lingering[index].told, with: order) != order { one.link?.send(order) }
+      guard one.told != order else { continue }
+      lingering[index].told = order
+      one.link?.send(order)
     }
   }
 }

@@ -41,7 +41,8 @@ struct ProjectOptions {
       throw UsageError("the project has no service '\(unknown)'; it has \(services.sorted().joined(separator: ", "))")
     }
     for container in containers where container.labels[ComposeLabel.ports] != nil {
-      guard case let service = ComposeProject.service(of: container), project.furtherPorts[service] != nil else { continue }
+      let service = ComposeProject.service(of: container)
+      guard project.furtherPorts[service] != nil else { continue }
       throw UsageError(
         "the label \(ComposeLabel.ports) of \(service) lists all its ports; add the port there instead of --port")
     }
