@@ -44,7 +44,7 @@ extension ObjectKind {
 /// Visits every field through which an object can access a node's host. Access log paths are exempt, because the node uses only
 /// their file name, inside its own directory.
 ///
-/// Each `visit` asks `isRefused` about every use, and replaces a refusedCount path or address with one that cannot work.
+/// Each `visit` asks `isRefused` about every use, and replaces a refused path or address with one that cannot work.
 private struct HostUseWalk {
   private static let noSocket = "unix:///dev/null/not-granted"
   private static let socketScheme = "unix://"

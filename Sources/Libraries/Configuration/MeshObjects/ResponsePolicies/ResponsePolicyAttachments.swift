@@ -86,6 +86,7 @@ package struct ResponsePolicyAttachments: Sendable {
     }
     return targets
   }
+
   package var isEmpty: Bool { byPlace.isEmpty }
 
   /// The policy of a listener, else that of its whole Gateway.

@@ -91,6 +91,7 @@ extension EnvoyFilter.Patch: FieldDecodable {
     let keys: [String] = settings.entries.map(\.key) + routeAction.entries.map(\.key) + entries.map(\.key)
     return istioName + package + keys.filter { !["@type", "name", "route", "typed_config", "typedConfig"].contains($0) }
   }
+
   private struct Change: FieldDecodable {
     let operation: EnvoyFilter.Operation
     let filterClass: EnvoyFilter.FilterClass
