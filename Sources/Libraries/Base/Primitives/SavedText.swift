@@ -31,7 +31,6 @@ public enum SavedText {
     while index + 1 < bytes.endIndex {
       let first = UInt32(bytes[index])
       let second = UInt32(bytes[index + 1])
-      index += 2
       let unit = isBigEndian ? first << 8 | second : second << 8 | first
       if let lead = high, 0xDC00..<0xE000 ~= unit {
         append(0x10000 + (lead - 0xD800) << 10 + (unit - 0xDC00), to: &text)
@@ -43,6 +42,7 @@ public enum SavedText {
       } else {
         break
       }
+      index += 2
     }
     guard high == nil, index == bytes.endIndex else {
       throw SavedTextError(after: text[...], "not valid UTF-16: half of a character; save the file as UTF-8")
