@@ -1,4 +1,3 @@
-import Admin
 import Cluster
 import FeatureSupport
 import Synchronization
