@@ -60,12 +60,7 @@ struct NodeParts {
       for line in try PrivateFiles.protect(directory) { log.warning(line) }
       storage = try NodeStorage(directory: directory, cluster: file.cluster.string, node: node.name)
       try Departed.check(storage, node.name, options)
-      let owner = file.ownerMark(of: node)
-      // Write only if the content differs, so that a node that has run before can start on a full disk.
-      if (try? readFile("\(directory)/node.json", bytesMax: owner.count)) != owner {
-        try UnusedMark(in: directory).set()
-        try replaceFile("\(directory)/node.json", with: owner, mode: 0o600)
-      }
+      try Self.markOwner(of: directory, as: file.ownerMark(of: node))
       remembered = try storage.controlState()
       authority = try NodeCA(
         directory: pki, trustDomain: file.trustDomain, node: node.name, now: clock.seconds,
@@ -78,10 +73,7 @@ struct NodeParts {
         directory: pki, authority: authority, node: node.name, now: clock.seconds, lifetime: file.certificates.node,
         trust: trust)
       for case let repair? in [authority.repair, identity.repair] { log.warning(repair) }
-      let before = StoredFact.number(try storage.value(StoredFact.incarnation)) ?? 0
-      // Add a random step, so that a node and its clone get different incarnations when the stored one is ahead of the clock.
-      incarnation = max(clock.milliseconds(), before + UInt64.random(in: 1...1_000))
-      storage.set(StoredFact.incarnation, StoredFact.bytes(incarnation))
+      incarnation = try Self.beginIncarnation(in: storage, clock)
       let found = hasSecret ? try secretFiles.load(cluster: file.cluster, remembered: remembered) : nil
       if let warning = found?.warning { log.warning(warning) }
       secrets = ClusterSecrets(
@@ -97,6 +89,24 @@ struct NodeParts {
     } catch {
       throw StartFailure("\(error)", isFinal: (error as? StorageError)?.isAboutContents == true)
     }
+  }
+
+  /// Writes which cluster and node the data directory belongs to.
+  private static func markOwner(of directory: String, as owner: [UInt8]) throws {
+    // Write only if the content differs, so that a node that has run before can start on a full disk.
+    if (try? readFile("\(directory)/node.json", bytesMax: owner.count)) != owner {
+      try UnusedMark(in: directory).set()
+      try replaceFile("\(directory)/node.json", with: owner, mode: 0o600)
+    }
+  }
+
+  /// Chooses and stores an incarnation that is greater than the stored one.
+  private static func beginIncarnation(in storage: NodeStorage, _ clock: WallClock) throws -> UInt64 {
+    let previous = StoredFact.number(try storage.value(StoredFact.incarnation)) ?? 0
+    // Add a random step, so that a node and its clone get different incarnations when the stored one is ahead of the clock.
+    let incarnation: UInt64 = max(clock.milliseconds(), previous + UInt64.random(in: 1...1_000))
+    storage.set(StoredFact.incarnation, StoredFact.bytes(incarnation))
+    return incarnation
   }
 
   private static func auditLog(_ file: ClusterFile, _ node: ClusterFile.Node, _ clock: WallClock, orWarnIn log: NodeLog?) throws

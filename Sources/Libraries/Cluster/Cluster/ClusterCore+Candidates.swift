@@ -36,6 +36,8 @@ extension ClusterCore {
     }
   }
 
+  /// Like `candidatesChanged`, but after `delay`, and at most once in half a `batchGap`, so that a burst of changes costs few
+  /// scans.
   func candidatesChangedSoon(after delay: Duration = .zero) {
     guard raft.isLeader else { return }
     leaderDuties.updateCandidates(gap: batchGap / 2, after: delay) { [weak self] in
@@ -43,10 +45,14 @@ extension ClusterCore {
     }
   }
 
+  /// The trust bundle versions of the live members. A member that has reported none counts as version 0 for a while, and is
+  /// then left out, at which time the candidates are updated again.
   private func bundleVersions(of members: [Member]) -> [UInt64] {
-    let known: [NodeName: UInt64] = members.reduce(into: [:]) { $0[$1.name] = knownProgress(of: $1.name)?.trustBundleVersion }
+    let reported: [NodeName: UInt64] = members.reduce(into: [:]) {
+      $0[$1.name] = knownProgress(of: $1.name)?.trustBundleVersion
+    }
     let live = Set(members.filter(\.state.isLive).map(\.name))
-    return leaderDuties.bundleVersions(of: live, known: known) { [weak self] in self?.candidatesChanged() }
+    return leaderDuties.bundleVersions(of: live, known: reported) { [weak self] in self?.candidatesChanged() }
   }
 
   private static func liveness(_ state: MemberState) -> RoleCandidate.Liveness {

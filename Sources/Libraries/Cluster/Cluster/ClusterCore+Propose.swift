@@ -15,7 +15,7 @@ extension ClusterCore {
       } catch let error as MeshError where Self.isAboutLeadership(error) {
         // The leader moved or is gone; its successor is found below.
       }
-      if let error = lostQuorum(since: started, deadline: deadline) { throw error }
+      if let error = reasonToGiveUp(since: started, deadline: deadline) { throw error }
       try await Task.sleep(for: ClusterLimits.leaderPoll)
     }
   }
@@ -39,14 +39,14 @@ extension ClusterCore {
     }
   }
 
-  /// Returns the reason why nothing can be committed, once the quorum has been lost for long enough.
-  private func lostQuorum(since started: ContinuousClock.Instant, deadline: ContinuousClock.Instant) -> MeshError? {
+  /// The error with which a proposal stops waiting for a leader; nil while it should wait on. It stops at its deadline, or
+  /// after `quorumTimeout` if waiting is futile.
+  private func reasonToGiveUp(since started: ContinuousClock.Instant, deadline: ContinuousClock.Instant) -> MeshError? {
     let now = ContinuousClock.now
     let view = publisher.latest
-    let isLost = !view.quorum.isReachable
     let hasWaitedInVain = view.isWaitFutile && started.duration(to: now) > ClusterLimits.quorumTimeout
     guard now >= deadline || hasWaitedInVain else { return nil }
-    guard isLost else {
+    if view.quorum.isReachable {
       return MeshError(.timeout, "the voters elected no leader in time; see: mesh-node status")
     }
     return view.noQuorum
@@ -77,6 +77,8 @@ extension ClusterCore {
     return propose(.configuration(change), at: raft.nextPlace, deadline: deadline)
   }
 
+  /// - Parameter place: the only log index at which the entry may commit. With nil, any index will do, and the result's `place`
+  ///   is a meaningless zero.
   private func propose(_ command: ControlCommand, at place: LogIndex?, deadline: ContinuousClock.Instant) -> PlacedProposal {
     let proposal = PlacedProposal(place: place ?? .zero)
     let left = max(.zero, ContinuousClock.now.duration(to: deadline))

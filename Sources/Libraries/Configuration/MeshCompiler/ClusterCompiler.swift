@@ -35,19 +35,11 @@ final class ClusterCompiler: Sendable {
     let spansSites: Bool = members.contains { $0.site != nil }
     let subsetNamesSite: Bool = subset?.labels[RemoteSite.label] != nil
     if spansSites || subsetNamesSite {
-      // Label the client and the local endpoints with this site, so that subsets and priorities can tell the sites apart.
-      let ownSiteLabel: [String: String] = [RemoteSite.label: entry.span?.ownSite?.string ?? settings.snapshot.cluster]
-      clientLabels.merge(ownSiteLabel) { written, _ in written }
-      for index in members.indices { members[index].labels.merge(ownSiteLabel) { written, _ in written } }
+      labelWithOwnSite(&clientLabels, &members, of: entry)
       let mayCallGuestSites: Bool = entry.span?.isOfGuests == true || subsetNamesSite
       if !mayCallGuestSites { members.removeAll { $0.site?.relation == .guest } }
     }
-    if let subset { members = members.filter { Labels.match(subset.labels, $0.labels) } }
-    if let release = entry.release { members = release.endpoints(among: members, isSubset: subset != nil) }
-    // Without a healthy endpoint, use those of last resort, unless the service's requests wait for an endpoint.
-    if entry.service.endpointWait == nil, !members.contains(where: { $0.endpoint.health == .healthy }) {
-      for index in members.indices where members[index].isLastResort { members[index].endpoint.health = .healthy }
-    }
+    Self.narrow(&members, to: subset, of: entry)
     if blocks.tls?.mode == .istioMutual, let name = blocks.tls?.sni {
       for index in members.indices { members[index].endpoint.askGateway(for: name) }
     }
@@ -70,13 +62,7 @@ final class ClusterCompiler: Sendable {
       outlierDetection: outlier,
       tls: input.key.backendTLS ?? policies.tls(blocks.tls, entryNames: entry.subjectAltNames),
       destinationRule: input.rule?.name)
-    // Fill in what an ISTIO_MUTUAL rule leaves open: the server name, and the identities to expect.
-    if case .istioMutual(let name, let names) = cluster.tls {
-      let accounts = blocks.tls?.subjectAltNames.isEmpty == true ? identities(writtenFor: entry) : []
-      cluster.tls = .istioMutual(
-        serverName: name.isEmpty ? Cluster.serverName(host: cluster.host, port: cluster.port, subset: cluster.subset) : name,
-        subjectAltNames: names + accounts)
-    }
+    completeIstioMutual(of: &cluster, blocks, entry)
     if subset == nil { cluster.release = entry.release?.split }
     cluster.proxyProtocol = subset?.trafficPolicy?.proxyProtocol ?? input.rule?.trafficPolicy?.proxyProtocol
     if cluster.discovery == .originalDestination, let port, case .entry(let written) = entry.source {
@@ -86,6 +72,37 @@ final class ClusterCompiler: Sendable {
     for setting in input.key.patches { cluster.apply(setting) }
     if input.key.isUDP { cluster.keepToUDP(pool: policies.connectionPool(nil)) }
     return cluster
+  }
+
+  /// Labels the client and the local endpoints with this site, so that subsets and priorities can tell the sites apart.
+  private func labelWithOwnSite(
+    _ clientLabels: inout [String: String], _ members: inout [EndpointCompiler.Labelled], of entry: ServiceCatalog.Entry
+  ) {
+    let ownSiteLabel: [String: String] = [RemoteSite.label: entry.span?.ownSite?.string ?? settings.snapshot.cluster]
+    clientLabels.merge(ownSiteLabel) { written, _ in written }
+    for index in members.indices { members[index].labels.merge(ownSiteLabel) { written, _ in written } }
+  }
+
+  /// Keeps the endpoints of the subset and of the service's release, and falls back on those of last resort.
+  private static func narrow(
+    _ members: inout [EndpointCompiler.Labelled], to subset: DestinationRule.Subset?, of entry: ServiceCatalog.Entry
+  ) {
+    if let subset { members = members.filter { Labels.match(subset.labels, $0.labels) } }
+    if let release = entry.release { members = release.endpoints(among: members, isSubset: subset != nil) }
+    // Without a healthy endpoint, use those of last resort, unless the service's requests wait for an endpoint.
+    if entry.service.endpointWait == nil, !members.contains(where: { $0.endpoint.health == .healthy }) {
+      for index in members.indices where members[index].isLastResort { members[index].endpoint.health = .healthy }
+    }
+  }
+
+  /// Fills in what an ISTIO_MUTUAL rule leaves open: the server name, and the identities to expect.
+  private func completeIstioMutual(of cluster: inout Cluster, _ blocks: DestinationRule.Blocks, _ entry: ServiceCatalog.Entry) {
+    if case .istioMutual(let name, let names) = cluster.tls {
+      let accounts = blocks.tls?.subjectAltNames.isEmpty == true ? identities(writtenFor: entry) : []
+      cluster.tls = .istioMutual(
+        serverName: name.isEmpty ? Cluster.serverName(host: cluster.host, port: cluster.port, subset: cluster.subset) : name,
+        subjectAltNames: names + accounts)
+    }
   }
 
   /// The identities derived from the service accounts of manually configured endpoints.

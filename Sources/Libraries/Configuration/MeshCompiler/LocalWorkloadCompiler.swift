@@ -22,49 +22,28 @@ struct LocalWorkloadCompiler {
       let entry = workloads.entries[index]
       var record = entry.record
       if record.isNodeGateway { record.ports = [] }
-      var candidates = catalog.services(of: record)
-      candidates += promoted.filter { !candidates.contains($0) && isFormerVersion(record, of: catalog.entries[$0]) }
-      // The first service is the port's primary one, so put cross-site services and the workload's extra service names last.
-      let extraNames = Set(record.serviceNames.dropFirst())
-      func isSecondary(_ index: Int) -> Bool {
-        catalog.entries[index].span != nil || extraNames.contains(catalog.entries[index].service.name)
-      }
-      candidates = candidates.filter { !isSecondary($0) } + candidates.filter(isSecondary)
+      let candidates: [Int] = candidateServices(of: record, promoted: promoted)
       // Both arrays are indexed like `record.ports`.
       let servicesByPort = servicesBeforePorts(record, among: candidates)
       let primaryByPort = servicesByPort.map(\.first)
-      for (port, service) in primaryByPort.enumerated() {
-        guard let service, record.ports[port].protocol == .http || record.ports[port].protocol == .auto else { continue }
-        // `run` defaults to HTTP when no protocol is given, so a service's declared `http2` takes precedence.
-        let spoken = catalog.entries[service.service].service.ports.first { $0.number == service.port }?.protocol
-        if let spoken, spoken.isHTTP2 { record.ports[port].protocol = spoken }
-      }
+      adoptDeclaredHTTP2(in: &record, from: primaryByPort)
       var workload = LocalWorkload(
         workload: index, identity: entry.identity, address: record.address, ports: record.ports,
         services: primaryByPort.map { $0?.service }, outbound: item.table, outboundPort: record.outboundPort,
         isGateway: record.isGateway, health: record.health)
       let written = catalog.writtenFronts(of: record, selectedBy: candidates)
-      // Note the ports that several services lead to, whether by selector or by a configured endpoint.
-      for (port, selecting) in zip(record.ports, servicesByPort) where selecting.count + written.count > 1 {
-        var services = selecting.map(\.service)
-        for front in written where !front.isUDP && front.port == port.port && !services.contains(front.service) {
-          services.append(front.service)
-        }
-        if services.count > 1 { workload.sharedPorts[port.port] = services }
-      }
+      noteSharedPorts(in: &workload, of: record, servicesByPort, written)
       // Note the ports whose services disagree about the HTTP version, unless the workload itself registered HTTP/2.
       for position in record.ports.indices where !entry.record.ports[position].protocol.isHTTP2 {
         let declared = versions(atPort: position, of: record, among: candidates, written)
         let disagrees = declared.contains { $0.isHTTP2 != record.ports[position].protocol.isHTTP2 }
         if disagrees { workload.versions[record.ports[position].port] = declared }
       }
-      workload.udpServices = catalog.udpServices(of: record, among: candidates)
-      // A workload's port accepts UDP only if a service selects that workload.
-      for front in written where front.isUDP && workload.udpServices[front.port]?.contains(front.service) == false {
-        workload.udpServices[front.port]?.append(front.service)
-      }
+      noteUDPServices(in: &workload, of: record, among: candidates, written)
       workload.exportedPorts = zip(record.ports, servicesByPort).filter { $1.contains { isExported($0.service) } }.map(\.0.port)
-      workload.ownService = candidates.first { catalog.entries[$0].service.name == record.service && !isSecondary($0) }
+      workload.ownService = candidates.first {
+        catalog.entries[$0].service.name == record.service && !isSecondary($0, for: record)
+      }
       workload.servicePorts = primaryByPort.map { $0?.port }
       workload.inbound = record.ports.indices.map { port in
         guard let cluster = inbound.cluster(workload, record, port: port, client: item.scope) else { return nil }
@@ -82,6 +61,52 @@ struct LocalWorkloadCompiler {
       return workload
     }
     return (own, clusters, listeners.findings)
+  }
+
+  /// The services that may lead to the workload. The first that leads to a port is its primary one, so secondary services come
+  /// last.
+  private func candidateServices(of record: WorkloadRecord, promoted: [Int]) -> [Int] {
+    var candidates = catalog.services(of: record)
+    candidates += promoted.filter { !candidates.contains($0) && isFormerVersion(record, of: catalog.entries[$0]) }
+    return candidates.filter { !isSecondary($0, for: record) } + candidates.filter { isSecondary($0, for: record) }
+  }
+
+  /// Whether the service spans sites, or has one of the workload's extra service names.
+  private func isSecondary(_ service: Int, for record: WorkloadRecord) -> Bool {
+    catalog.entries[service].span != nil || record.serviceNames.dropFirst().contains(catalog.entries[service].service.name)
+  }
+
+  private func adoptDeclaredHTTP2(in record: inout WorkloadRecord, from primaryByPort: [(service: Int, port: UInt16)?]) {
+    for (port, service) in primaryByPort.enumerated() {
+      guard let service, record.ports[port].protocol == .http || record.ports[port].protocol == .auto else { continue }
+      // `run` defaults to HTTP when no protocol is given, so a service's declared `http2` takes precedence.
+      let spoken = catalog.entries[service.service].service.ports.first { $0.number == service.port }?.protocol
+      if let spoken, spoken.isHTTP2 { record.ports[port].protocol = spoken }
+    }
+  }
+
+  /// Notes the ports that several services lead to, whether by selector or by a configured endpoint.
+  private func noteSharedPorts(
+    in workload: inout LocalWorkload, of record: WorkloadRecord, _ servicesByPort: [[(service: Int, port: UInt16)]],
+    _ written: [WrittenFront]
+  ) {
+    for (port, selecting) in zip(record.ports, servicesByPort) where selecting.count + written.count > 1 {
+      var services = selecting.map(\.service)
+      for front in written where !front.isUDP && front.port == port.port && !services.contains(front.service) {
+        services.append(front.service)
+      }
+      if services.count > 1 { workload.sharedPorts[port.port] = services }
+    }
+  }
+
+  private func noteUDPServices(
+    in workload: inout LocalWorkload, of record: WorkloadRecord, among candidates: [Int], _ written: [WrittenFront]
+  ) {
+    workload.udpServices = catalog.udpServices(of: record, among: candidates)
+    // A workload's port accepts UDP only if a service selects that workload.
+    for front in written where front.isUDP && workload.udpServices[front.port]?.contains(front.service) == false {
+      workload.udpServices[front.port]?.append(front.service)
+    }
   }
 
   /// Exported services that keep their old version after a canary promotion, for calls that other sites have in flight or send

@@ -113,31 +113,11 @@ public struct SnapshotCompiler: Sendable {
   /// Compiles a snapshot, and returns it with findings about configuration that has no effect.
   public mutating func compile(revision: UInt64, registryVersion: UInt64) -> (snapshot: MeshSnapshot, findings: [Finding]) {
     let before = CompileWork(pool, routes)
-    // First bring the services, clusters and routes up to date. They are kept from one compilation to the next.
-    applyBudget()
-    if ingressesAreStale { updateIngresses() }
-    updateImplied()
-    pool.rebuild(changedServices)
-    dns.changedServices.formUnion(changedServices)
-    changedServices = []
-    let wereLocal = local
-    let edited = changedVirtualServices.isEmpty ? [] : virtualServices.update(changedVirtualServices, objects)
-    changedVirtualServices = []
-    var invalidation = updateSources()
-    fronts.settle(pool.catalog, pool.workloads)
-    invalidateHiddenDestinations(of: edited, &invalidation)
-    local = locals()
-    invalidation.workloads = !local.elementsEqual(wereLocal) { $0.routesAlike($1) }
-    if !local.filter(\.isGateway).elementsEqual(wereLocal.filter(\.isGateway), by: { $0.routesAlike($1) }) {
-      invalidation.gateways = true
-    }
-    if updateOwningGateways() { invalidation.gateways = true }
-    updateRoutes(edited, invalidation)
-    dns.update(pool.catalog, pool.workloads, objects, allocated: definitions.allocated, domain: settings.domain)
+    updateKeptParts()
     number += 1
     work = CompileWork(pool, routes).since(before)
     let workloads = pool.workloads
-    // Then build this node's workloads anew, and apply each kind of policy to them and to a copy of the gateway listeners.
+    // Build this node's workloads anew, and apply each kind of policy to them and to a copy of the gateway listeners.
     var (own, inbound, conflicts) = localWorkloads()
     var gateways = routes.gateways.listeners
     var leaving = access.apply(to: &own, &gateways, workloads, pool.catalog)
@@ -172,14 +152,40 @@ public struct SnapshotCompiler: Sendable {
       clusters: pool.clusters, workloads: workloads.table, outbound: routes.tables, localWorkloads: own,
       gateways: gateways, tcp: routes.tcp, inbound: inbound, sharing: fronts.sharing, leaving: leaving,
       changes: SnapshotChanges(compiler: id, number: number, clusters: pool.takeChangedClusters()))
+    return (snapshot, allFindings(workloads, conflicts: conflicts, listenerFindings: listenerFindings))
+  }
+
+  /// Brings the services, clusters, routes and DNS names up to date. They are kept from one compilation to the next.
+  private mutating func updateKeptParts() {
+    applyBudget()
+    if ingressesAreStale { updateIngresses() }
+    updateImplied()
+    pool.rebuild(changedServices)
+    dns.changedServices.formUnion(changedServices)
+    changedServices = []
+    let wereLocal = local
+    let edited = changedVirtualServices.isEmpty ? [] : virtualServices.update(changedVirtualServices, objects)
+    changedVirtualServices = []
+    var invalidation = updateSources()
+    fronts.settle(pool.catalog, pool.workloads)
+    invalidateHiddenDestinations(of: edited, &invalidation)
+    local = locals()
+    invalidation.workloads = !local.elementsEqual(wereLocal) { $0.routesAlike($1) }
+    if !local.filter(\.isGateway).elementsEqual(wereLocal.filter(\.isGateway), by: { $0.routesAlike($1) }) {
+      invalidation.gateways = true
+    }
+    if updateOwningGateways() { invalidation.gateways = true }
+    updateRoutes(edited, invalidation)
+    dns.update(pool.catalog, pool.workloads, objects, allocated: definitions.allocated, domain: settings.domain)
+  }
+
+  private func allFindings(_ workloads: WorkloadStore, conflicts: [Finding], listenerFindings: [Finding]) -> [Finding] {
     let refused = workloads.refused.keys.sorted().compactMap { workloads.refused[$0]?.why }
     let found =
       objects.budget.findings + settingsFindings + discovery.findings + refused + definitions.findings
       + virtualServices.findings
       + pool.destinationRules.findings + routes.findings(teams: settings.teams) + conflicts
-    return (
-      snapshot, (found + routePatches.findings + responses.findings + logins.findings + listenerFindings).removingRepeats()
-    )
+    return (found + routePatches.findings + responses.findings + logins.findings + listenerFindings).removingRepeats()
   }
 
   private mutating func updateRoutes(_ edited: [VirtualServiceIndex.Entry], _ invalidation: Invalidation) {

@@ -12,11 +12,13 @@ struct StepSlots {
 
   /// - Parameter team: nil for an object that is no team's.
   func hasRoom(team: String?, makesKey: Bool) -> Bool {
-    let own: Int = taken.values.count { $0.team == team }
-    guard team != nil else { return own < OrderLimits.stepsMax }
+    let stepsOfOwner: Int = taken.values.count { $0.team == team }
+    guard team != nil else { return stepsOfOwner < OrderLimits.stepsMax }
     let ofTeams: [Slot] = taken.values.filter { $0.team != nil }
     if makesKey, ofTeams.count(where: \.makesKey) >= OrderLimits.teamKeysMax { return false }
-    return own == 0 || ofTeams.count < OrderLimits.teamStepsMax
+    // Each team may always run one step. Further steps share a limit with those of all teams.
+    let isTeamsFirstStep: Bool = stepsOfOwner == 0
+    return isTeamsFirstStep || ofTeams.count < OrderLimits.teamStepsMax
   }
 
   mutating func take(for key: ObjectKey, team: String?, makesKey: Bool) { taken[key] = Slot(team: team, makesKey: makesKey) }

@@ -35,11 +35,7 @@ struct ConfigurationDecision {
       if changeSet.objects.isEmpty, changeSet.skipped.isEmpty, !changeSet.hasErrors {
         problems.append(nothing(in: sources.first?.name ?? ""))
       }
-      problems += conflicts(changeSet, control)
-      problems += CertificateWarnings.findings(for: changeSet.objects, beside: current, now: now)
-      problems += GatewayDisplacement.findings(writing: changeSet.objects, in: current, settings)
-      problems += OperatorCA.findings(for: changeSet.objects, now: now)
-      problems += FilterAdmission.findings(for: changeSet.objects)
+      problems += checksBeyondPlan(of: changeSet, control, current, settings, now: now)
       problems += host?.findings(of: change, changeSet, over: current) ?? []
       if isStrict { refusingSeverity = .warning }
     case .delete(let names, let sources, let ignoresMissing):
@@ -60,16 +56,37 @@ struct ConfigurationDecision {
     }
     let findings = problems + plan.findings
     let isAccepted = !findings.contains { $0.severity >= refusingSeverity }
-    let written = plan.changes.filter { isAccepted && ($0.action == .created || $0.action == .updated) }
-    let deleted = plan.changes.filter { isAccepted && $0.action == .deleted }
+    let reply = ConfigReply(
+      isAccepted: isAccepted, revision: control.revision.number,
+      changes: plan.changes.map { ObjectChange($0, showsDifference: change.isDryRun) }
+        + changeSet.skipped.map(ObjectChange.init),
+      findings: findings)
+    guard isAccepted else { return ConfigurationDecision(puts: [], deletes: [], reply: reply) }
+    return carryingOut(plan, reply: reply, control, secrets, now: now)
+  }
+
+  /// The findings about objects to be applied that `Plan` does not make.
+  private static func checksBeyondPlan(
+    of changeSet: ChangeSet, _ control: ControlState, _ current: ConfigurationIndex, _ settings: ReferenceRules.Settings,
+    now: Int64
+  ) -> [Finding] {
+    var problems: [Finding] = conflicts(changeSet, control)
+    problems += CertificateWarnings.findings(for: changeSet.objects, beside: current, now: now)
+    problems += GatewayDisplacement.findings(writing: changeSet.objects, in: current, settings)
+    problems += OperatorCA.findings(for: changeSet.objects, now: now)
+    problems += FilterAdmission.findings(for: changeSet.objects)
+    return problems
+  }
+
+  /// The decision to write and delete the objects of an accepted plan.
+  private static func carryingOut(_ plan: Plan, reply: ConfigReply, _ control: ControlState, _ secrets: SecretSeal, now: Int64)
+    -> ConfigurationDecision
+  {
+    let written = plan.changes.filter { $0.action == .created || $0.action == .updated }
+    let deleted = plan.changes.filter { $0.action == .deleted }
     return ConfigurationDecision(
       puts: written.map { put(RecordKey($0.key), $0.object.stored(sealing: secrets.seal), control, now) },
-      deletes: deleted.map { RecordKey($0.key) },
-      reply: ConfigReply(
-        isAccepted: isAccepted, revision: control.revision.number,
-        changes: plan.changes.map { ObjectChange($0, showsDifference: change.isDryRun) }
-          + changeSet.skipped.map(ObjectChange.init),
-        findings: findings))
+      deletes: deleted.map { RecordKey($0.key) }, reply: reply)
   }
 
   /// Returns this decision with further findings, which may refuse the change.

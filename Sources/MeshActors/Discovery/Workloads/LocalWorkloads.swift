@@ -131,19 +131,7 @@ public actor LocalWorkloads {
     guard !isClosed else { throw MeshError(.unavailable, "this node is stopping") }
     // Keep the old registry entry until the new one replaces it, so that the service always has one.
     if registration.capture != nil, entries[registration.key]?.awaitsSuccessor == true { entries[registration.key] = nil }
-    guard entries[registration.key] == nil else {
-      throw MeshError(
-        .conflict, "this node already has a workload \(registration.key); choose another --name, or end the other one")
-    }
-    guard entries.count < WorkloadLimits.workloadsMax else {
-      throw MeshError(.tooLarge, "this node fronts \(WorkloadLimits.workloadsMax) workloads already")
-    }
-    if registration.access.isGranted { try checkShare(of: registration.access.registrar) }
-    for forward in registration.forwards where !Self.isFree(forward.port, on: cluster.local.listenHost) {
-      throw MeshError(
-        .conflict, "port \(forward.port) of \(cluster.local.listenHost) is in use; choose another for --forward")
-    }
-    if let capture = registration.hostCapture { try refuseOverlap(with: capture) }
+    try checkRoom(for: registration)
     nextToken &+= 1
     let token = nextToken
     let port = try choosePort(for: registration)
@@ -174,6 +162,24 @@ public actor LocalWorkloads {
     previous.health[registration.key] = nil
     entries[registration.key]?.watch = Task { if health != .leaving { await self.watchAll(registration, token: token) } }
     return token
+  }
+
+  /// Throws if the workload's name, forwarded ports or capture collide with what is there, or if a limit on workloads is
+  /// reached.
+  private func checkRoom(for registration: WorkloadRegistration) throws {
+    guard entries[registration.key] == nil else {
+      throw MeshError(
+        .conflict, "this node already has a workload \(registration.key); choose another --name, or end the other one")
+    }
+    guard entries.count < WorkloadLimits.workloadsMax else {
+      throw MeshError(.tooLarge, "this node fronts \(WorkloadLimits.workloadsMax) workloads already")
+    }
+    if registration.access.isGranted { try checkShare(of: registration.access.registrar) }
+    for forward in registration.forwards where !Self.isFree(forward.port, on: cluster.local.listenHost) {
+      throw MeshError(
+        .conflict, "port \(forward.port) of \(cluster.local.listenHost) is in use; choose another for --forward")
+    }
+    if let capture = registration.hostCapture { try refuseOverlap(with: capture) }
   }
 
   private func checkShare(of user: UInt32) throws {

@@ -20,26 +20,28 @@ public struct EndpointPropagation: Sendable {
     for key in workloads {
       if let entry = await cluster.signedEntry(namespace: key.namespace, name: key.name) { entries.append(entry) }
     }
-    let wanted = entries
-    let replies = await Relays(cluster: cluster, system: system).wait(for: cluster.view.aliveNodes, until: deadline) {
-      relay, request in
-      var request: RelayRequest = request
-      request.rows = wanted
-      return try await relay.awaitRouting(request)
-    } confirmed: { _, _ in
-      true
-    } directly: { node in
-      await agreesInTime(node, wanted, deadline)
-    }
-    return replies.filter { !$0.value }.map(\.key).sorted()
+    let signedEntries = entries
+    // Relays ask most nodes on this node's behalf, and the remaining nodes are asked directly. Each result says whether the
+    // node has confirmed.
+    let confirmations = await Relays(cluster: cluster, system: system).wait(
+      for: cluster.view.aliveNodes, until: deadline,
+      relayed: { relay, request in
+        var request: RelayRequest = request
+        request.rows = signedEntries
+        return try await relay.awaitRouting(request)
+      },
+      confirmed: { _, _ in true },
+      directly: { node in await agreesInTime(node, signedEntries, deadline) })
+    return confirmations.filter { !$0.value }.map(\.key).sorted()
   }
 
   /// On a relay, returns the nodes that confirm the registry entries in time. The caller decides whether the rest are gone.
   func routing(by entries: [[UInt8]], among nodes: [NodeName], until deadline: ContinuousClock.Instant) async -> [NodeName] {
     let replies = await askAll(nodes) { node -> Bool? in
       await result(by: deadline) {
-        for entry in entries where (try? await ProxyActor.on(node, using: system).awaitRouting(row: entry)) == nil {
-          return nil
+        for entry in entries {
+          let hasConfirmed: Bool = (try? await ProxyActor.on(node, using: system).awaitRouting(row: entry)) != nil
+          guard hasConfirmed else { return nil }
         }
         return true
       }

@@ -34,9 +34,11 @@ public final class KeyServers: SnapshotInput, SnapshotSubscriber {
     compiler.use(keyLocations: state.withLock { $0.locations })
   }
 
-  package func complete(_ state: inout ProxyState, _ round: SnapshotRound, _ compiler: SnapshotCompiler) {
-    let ofDomains = round.contexts.trustedDomains?.keySets(for: compiler.tokenRules.map(\.keys)) ?? [:]
-    state.keySets = self.state.withLock { $0.fetched.sets }.merging(ofDomains) { fetched, _ in fetched }
+  /// Gives the proxy the key sets for its token rules: the fetched ones, and those of trusted domains. A fetched set wins.
+  package func complete(_ proxyState: inout ProxyState, _ round: SnapshotRound, _ compiler: SnapshotCompiler) {
+    let ofTrustedDomains = round.contexts.trustedDomains?.keySets(for: compiler.tokenRules.map(\.keys)) ?? [:]
+    let fetchedSets = state.withLock { $0.fetched.sets }
+    proxyState.keySets = fetchedSets.merging(ofTrustedDomains) { fetched, _ in fetched }
   }
 
   package func didAnnounce(_ round: SnapshotRound, _ compiler: SnapshotCompiler) {

@@ -18,10 +18,14 @@ struct WindowGrowth: Sendable {
 
   /// Counts the bytes of one WINDOW_UPDATE, which changes `factor` by at most one.
   mutating func count(_ released: Int, at now: Instant, roundTrip: Duration, upTo factorMax: Int) {
-    let trips = (now - updatedAt) / (min(roundTrip, Self.roundTripMax) * 1.25 + Self.allowance)
+    let tripTime: Duration = min(roundTrip, Self.roundTripMax) * 1.25 + Self.allowance
+    let tripsSinceUpdate: Double = (now - updatedAt) / tripTime
+    // Bytes that were read within one round trip earn growth, since only the window held them back. Slower ones take it away.
+    let isWindowBottleneck: Bool = tripsSinceUpdate <= 1
     // A slow reader's socket accepts bytes in quick bursts, so weight each pause by its length.
-    let change = Int(min(Double(released) * max(1, trips), Double(Self.stepBytes)))
-    earnedBytes = min(max(0, earnedBytes + (trips <= 1 ? change : -change)), factorMax * Self.stepBytes - 1)
+    let change = Int(min(Double(released) * max(1, tripsSinceUpdate), Double(Self.stepBytes)))
+    let earnedBytesMax: Int = factorMax * Self.stepBytes - 1
+    earnedBytes = min(max(0, earnedBytes + (isWindowBottleneck ? change : -change)), earnedBytesMax)
     updatedAt = now
   }
 }

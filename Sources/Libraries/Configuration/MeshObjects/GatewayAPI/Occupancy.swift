@@ -17,19 +17,31 @@ extension GatewayAPI {
   }
 
   /// Determines where Gateways are served and which listeners lose a port conflict, by the same rules as the compiler.
+  ///
+  /// A "site" here is one gateway workload on one node (`GatewaySite`), not a site of a mesh that spans several. A listener is
+  /// given by its index in the topology. It may be served at several sites, and win its port at one but lose it at another.
   struct Occupancy {
     /// Each Gateway's addresses on the first node that serves it.
     private(set) var addresses: [ObjectKey: [String]] = [:]
-    /// Indices of the topology's listeners that have a port on some node.
-    private var opened: Set<Int> = []
-    private var obstacles: [Int: String] = [:]
-    /// The listeners, per workload, whose port is not taken by an Istio Gateway or an Ingress.
+
+    // At each seat, a listener first meets the Istio Gateways and Ingresses of the same workload. It is spared or displaced.
+
+    /// The seats whose port is not taken by an Istio Gateway or an Ingress.
     private(set) var spared: Set<Seat> = []
-    /// The listeners that lost their port, each with the Gateway or Ingress that took it.
+    /// The seats whose port is taken, each with the Gateway or Ingress that took it.
     private(set) var displaced: [Loss] = []
+    /// By listener, the taker of its last entry in `displaced`.
+    private var portTakers: [Int: ObjectKey] = [:]
+
+    // A spared listener then competes with the node's other claims to its address and port. It is opened or outranked.
+
+    /// The listeners that have a port on some node.
+    private var opened: Set<Int> = []
     /// The listeners that lost their port to an older Gateway or an earlier listener, on some node.
     private var outranked: Set<Int> = []
-    private var portTakers: [Int: ObjectKey] = [:]
+
+    /// By listener, the last reason found why a seat does not open it. It counts only for a listener that is not in `opened`.
+    private var obstacles: [Int: String] = [:]
     private let scope: GatewayScope
     private let teams: Set<String>
 
@@ -37,7 +49,9 @@ extension GatewayAPI {
     struct Seat: Hashable {
       /// An index into the topology's listeners.
       let listener: Int
+      /// An index into the fleet's nodes.
       let node: Int
+      /// An index into that node's gateway workloads.
       let site: Int
     }
 
@@ -60,7 +74,8 @@ extension GatewayAPI {
     init(_ topology: Topology, _ fleet: Fleet, objects: [StoredObject], domain: String, teams: Set<String>) {
       scope = GatewayScope(among: objects)
       self.teams = teams
-      let owning = topology.placements.values.filter { placement in
+      // The Gateways that have gateway workloads of their own, whether those run or are all down.
+      let dedicatedPlacements = topology.placements.values.filter { placement in
         placement.ownHosts(domain: domain).contains { fleet.absentHosts.contains($0) }
           || fleet.nodes.joined().contains { placement.owns(namespace: $0.namespace, labels: $0.labels) }
       }
@@ -71,9 +86,11 @@ extension GatewayAPI {
       ).objects
       let gateways = (objects + ofIngresses).filter { $0.key.kind == .gateway }.sorted(by: StoredObject.isOlder)
       let services = objects.filter { $0.key.kind == .service }
-      let keys = Set(owning.map(\.gateway))
+      let withOwnWorkloads = Set(dedicatedPlacements.map(\.gateway))
       for (node, sites) in fleet.nodes.enumerated() {
-        for claims in claims(of: sites, on: node, topology, keys, gateways, services).values { settle(claims, topology) }
+        for claims in claims(of: sites, on: node, topology, withOwnWorkloads, gateways, services).values {
+          settle(claims, topology)
+        }
       }
     }
 
@@ -91,7 +108,8 @@ extension GatewayAPI {
     /// Returns the claims of one node's gateway workloads, by address and port. It also records the Gateways' addresses, and
     /// the listeners that an Istio Gateway or an Ingress displaces, which make no claim.
     private mutating func claims(
-      of sites: [GatewaySite], on node: Int, _ topology: Topology, _ owning: Set<ObjectKey>, _ gateways: [StoredObject],
+      of sites: [GatewaySite], on node: Int, _ topology: Topology, _ withOwnWorkloads: Set<ObjectKey>,
+      _ gateways: [StoredObject],
       _ services: [StoredObject]
     ) -> [GatewayBinding: [Claim]] {
       var claims: [GatewayBinding: [Claim]] = [:]
@@ -114,7 +132,8 @@ extension GatewayAPI {
           add(claim, port, at: server.spec.bind.map { [$0] } ?? site.addresses)
         }
         var addressesAtSite: [ObjectKey: [String]] = [:]
-        for (key, placement) in topology.placements where placement.isServed(by: site, hasOwnGateways: owning.contains(key)) {
+        for (key, placement) in topology.placements
+        where placement.isServed(by: site, hasOwnGateways: withOwnWorkloads.contains(key)) {
           addressesAtSite[key] = placement.addresses(at: site)
         }
         for (index, listener) in topology.listeners.enumerated() where listener.isServed {
@@ -147,10 +166,10 @@ extension GatewayAPI {
     /// The workload with the oldest Gateway wins the address and port. Within it, older listeners take precedence.
     private mutating func settle(_ claims: [Claim], _ topology: Topology) {
       guard let oldest = claims.min(by: { $0.created < $1.created }) else { return }
-      var held: [Claim] = []
+      var granted: [Claim] = []
       for claim in claims {
-        let rival = claim.site == oldest.site ? held.first { excludes($0, claim, topology) } : oldest
-        if rival == nil { held.append(claim) }
+        let rival = claim.site == oldest.site ? granted.first { excludes($0, claim, topology) } : oldest
+        if rival == nil { granted.append(claim) }
         guard let index = claim.listener else { continue }
         if let rival {
           outranked.insert(index)

@@ -40,8 +40,13 @@ extension GatewayAPI {
         ownerships: fleet?.holdings,
         stamps: Dictionary(objects.map { ($0.key, $0.object.meta.stamp) }) { first, _ in first },
         clock: ConditionClock(before: times, seconds: seconds))
-      byKey = writer.all().merging(writer.status(of: ResponsePolicyAttachments(ordered))) { first, _ in first }
-        .merging(writer.logins(LoginAttachments(ordered, teams: teams))) { $1 }
+      // If an object gets a status from several of these, that of `logins` wins, and then that of `all`.
+      var statuses: [ObjectKey: YAMLNode] = writer.all()
+      let ofResponsePolicies = writer.status(of: ResponsePolicyAttachments(ordered))
+      statuses.merge(ofResponsePolicies) { earlier, _ in earlier }
+      let ofLogins = writer.logins(LoginAttachments(ordered, teams: teams))
+      statuses.merge(ofLogins) { _, ofLogin in ofLogin }
+      byKey = statuses
       self.times = writer.clock.times
       let losses: [Occupancy.Loss] = writer.occupancy?.displaced ?? []
       displacements = losses.map { topology.listeners[$0.seat.listener].unserved("port \($0.port) is a port of \($0.taker)") }

@@ -1,6 +1,9 @@
 import SnapshotModel
 
 /// Classifies each document in a repository by how this mesh would treat it.
+///
+/// The outcome `.notIstios` ("not Istio's") is for a document that Istio would not serve either, so that migrating loses
+/// nothing.
 struct MigrationClassifier {
   private typealias Outcome = MigrationVerdict.Outcome
 
@@ -76,38 +79,10 @@ struct MigrationClassifier {
     }
     guard let changes = entry.changes else { return unrendered("a patch of kustomize", hint: "kustomize build") }
     guard let object = entry.object else {
-      let errors = changes.findings.filter { $0.severity == .error }
-      // A document that yields no object was either refused or skipped for its kind.
-      let isRefused: Bool = changes.skipped.isEmpty
-      if isRefused { return refusal(errors, of: entry) }
-      if entry.group.hasSuffix("istio.io"), entry.kind != "IstioOperator", errors.isEmpty {
-        return (.notIstios, [Self.remark("today's Istio has no \(entry.kind.prefix(80)) either; apply skips it")])
-      }
-      let warningsOrErrors = changes.findings.filter { $0.severity > .info }
-      if warningsOrErrors.isEmpty { return (.inForce, warningsOrErrors) }
-      return (entry.group.hasPrefix("gateway.networking.") ? .withoutEffect : .notIstios, warningsOrErrors)
+      return judgeWithoutObject(entry, changes)
     }
-    if let name = otherClass(of: object, attachments) {
-      let reason =
-        "of the class '\(name.prefix(80))', which another controller serves; --adopt treats it as the mesh's own"
-      return (.notIstios, [Self.remark(reason)])
-    }
-    if case .ingress(let ingress) = object.spec, ingress.className == nil {
-      return (.notIstios, [Self.remark("an Ingress without a class, which Istio leaves alone; write ingressClassName: istio")])
-    }
-    if object.isIstiosOwnFilter {
-      return (.notIstios, [Self.remark("a filter that an earlier Istio has installed for its own telemetry")])
-    }
-    var findings = changes.findings
-    if isOfMesh {
-      // Validate it as a new object, because `apply` tolerates errors in stored ones.
-      index.remove(object.key)
-      findings = Plan(applying: changes, to: &index, settings: settings).findings
-      // Drop findings about other routes, which are reported when those routes are classified.
-      let routeCodes = [Finding.Code.referenceNotFound, Code.portSelectorRequired, Code.notEnforced, Code.hostNotInGateway]
-      findings.removeAll { routeCodes.contains($0.code) && $0.object != object.key.description }
-      index.put(StoredObject(object, created: 0))
-    }
+    if let reason = whyIstioIgnores(object, attachments) { return (.notIstios, [Self.remark(reason)]) }
+    let findings: [Finding] = isOfMesh ? validateAsNew(object, changes) : changes.findings
     let further = furtherChecks(object) + (attachments?.findings(of: object) ?? [])
     let errors = (findings + further).filter { $0.severity == .error }
     if !errors.isEmpty { return refusal(errors, of: entry) }
@@ -116,16 +91,48 @@ struct MigrationClassifier {
     for finding in findings where finding.code == Finding.Code.uninjectedNamespace {
       steps.note("\(object.key): \(finding.reason); \(finding.hint ?? "")", command: nil)
     }
-    // Only findings with these codes show a difference from Istio. Other warnings would apply there too, and are only counted.
-    let differences = [Finding.Code.notEnforced, Finding.Code.differentProxy, Finding.Code.droppedGuard]
-    warnings += findings.count { $0.severity == .warning && !differences.contains($0.code) }
-    findings.removeAll(where: \.listsUnreadKeys)
-    if case .workloadGroup = object.spec { findings.removeAll { $0.isOfWholeObject } }
-    let causes =
-      findings.filter { differences.contains($0.code) && ($0.severity > .info || object.key != MeshConfiguration.key) }
-      + further
+    // A warning that shows no difference from Istio would apply there too, and is only counted.
+    warnings += findings.count { $0.severity == .warning && !$0.hasCodeOfDifference }
+    let causes: [Finding] = findings.filter { $0.showsDifferenceFromIstio(in: object) } + further
     if causes.isEmpty { return (.inForce, causes) }
     return (object.isIdle(by: causes) ? .withoutEffect : .partly, causes)
+  }
+
+  /// Judges a document that yields no object, because it was either refused or skipped for its kind.
+  private func judgeWithoutObject(_ entry: Repository.Entry, _ changes: ChangeSet) -> (Outcome, [Finding]) {
+    let errors = changes.findings.filter { $0.severity == .error }
+    let isRefused: Bool = changes.skipped.isEmpty
+    if isRefused { return refusal(errors, of: entry) }
+    // An IstioOperator is skipped too, but Istio's installer reads it.
+    let isKindUnknownToIstio: Bool = entry.group.hasSuffix("istio.io") && entry.kind != "IstioOperator"
+    if isKindUnknownToIstio, errors.isEmpty {
+      return (.notIstios, [Self.remark("today's Istio has no \(entry.kind.prefix(80)) either; apply skips it")])
+    }
+    let warningsOrErrors = changes.findings.filter { $0.severity > .info }
+    if warningsOrErrors.isEmpty { return (.inForce, warningsOrErrors) }
+    return (entry.group.hasPrefix("gateway.networking.") ? .withoutEffect : .notIstios, warningsOrErrors)
+  }
+
+  /// Why Istio would not serve the object either; nil if it would.
+  private func whyIstioIgnores(_ object: MeshObject, _ attachments: GatewayAttachments?) -> String? {
+    if let name = otherClass(of: object, attachments) {
+      return "of the class '\(name.prefix(80))', which another controller serves; --adopt treats it as the mesh's own"
+    }
+    if case .ingress(let ingress) = object.spec, ingress.className == nil {
+      return "an Ingress without a class, which Istio leaves alone; write ingressClassName: istio"
+    }
+    return object.isIstiosOwnFilter ? "a filter that an earlier Istio has installed for its own telemetry" : nil
+  }
+
+  /// Validates the object as a new one, because `apply` tolerates errors in stored ones. It is in the index again afterwards.
+  private mutating func validateAsNew(_ object: MeshObject, _ changes: ChangeSet) -> [Finding] {
+    index.remove(object.key)
+    var findings = Plan(applying: changes, to: &index, settings: settings).findings
+    // Drop findings about other routes, which are reported when those routes are classified.
+    let routeCodes = [Finding.Code.referenceNotFound, Code.portSelectorRequired, Code.notEnforced, Code.hostNotInGateway]
+    findings.removeAll { routeCodes.contains($0.code) && $0.object != object.key.description }
+    index.put(StoredObject(object, created: 0))
+    return findings
   }
 
   /// Counts the document as refused, unless every error is on a line with a placeholder, which marks an unrendered template.
@@ -230,12 +237,28 @@ struct MigrationClassifier {
 
 extension Finding {
   fileprivate var isOfWholeObject: Bool { code == Code.notEnforced && ["kind", "metadata"].contains(path.description) }
+
+  fileprivate var hasCodeOfDifference: Bool { [Code.notEnforced, Code.differentProxy, Code.droppedGuard].contains(code) }
+
+  /// Whether the finding means that the object has another effect here than in Istio.
+  fileprivate func showsDifferenceFromIstio(in object: MeshObject) -> Bool {
+    // A mere list of unread labels and annotations says nothing about the object's effect.
+    guard hasCodeOfDifference, !listsUnreadKeys else { return false }
+    // A WorkloadGroup does nothing by itself, but takes effect with `run --group`, which is noted as a step.
+    if case .workloadGroup = object.spec, isOfWholeObject { return false }
+    // In the mesh's settings, only what deserves a warning counts as a difference.
+    return severity > .info || object.key != MeshConfiguration.key
+  }
 }
 
 extension MeshObject {
   /// Whether Istio installed this EnvoyFilter, such as `tcp-stats-filter-1.15`. Current Istio and this proxy build these in.
   fileprivate var isIstiosOwnFilter: Bool {
-    guard case .envoyFilter(let filter) = spec, filter.patches.allSatisfy({ $0.proxy?.mismatch != nil }) else { return false }
+    guard case .envoyFilter(let filter) = spec else { return false }
+    // Such a filter asks for the proxy version of its Istio. `mismatch` is set if no proxy of this mesh meets a patch's
+    // conditions.
+    let isOnlyForOtherProxies: Bool = filter.patches.allSatisfy { $0.proxy?.mismatch != nil }
+    guard isOnlyForOtherProxies else { return false }
     return ["stats-filter-1.", "metadata-exchange-1."].contains { key.name.trimmingPrefix("tcp-").hasPrefix($0) }
   }
 

@@ -48,12 +48,17 @@ package struct MissingTargets {
       return true
     }
     guard let target = object.guardTarget else {
+      // The object is no access policy. If it is a route of the Gateway API, it is attached to its parents.
       let parents = GatewayAPI.Topology.route(StoredObject(object, created: 0))?.common.parents ?? []
       return parents.contains { isMissing(group: $0.group, kind: $0.kind, in: $0.namespace ?? namespace, name: $0.name) }
     }
-    return target.references.contains { isMissing(group: $0.group, kind: $0.kind, in: namespace, name: $0.name) }
-      || gateways.contains { key, labels in
-        key.namespace == namespace && (target.selectedGateway == key.name || target.singlesOut(labels))
-      }
+    // An access policy is attached by a reference, or by a selector that picks a Gateway of its namespace.
+    let refersToMissing: Bool = target.references.contains {
+      isMissing(group: $0.group, kind: $0.kind, in: namespace, name: $0.name)
+    }
+    if refersToMissing { return true }
+    return gateways.contains { key, labels in
+      key.namespace == namespace && (target.selectedGateway == key.name || target.singlesOut(labels))
+    }
   }
 }

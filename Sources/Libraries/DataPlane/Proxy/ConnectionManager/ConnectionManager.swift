@@ -54,9 +54,10 @@ final class ConnectionManager: Sendable {
   /// Where `patches.logs` begin in `ScopedLogs.added`.
   let firstLog: Int
 
-  /// - Parameter parsed: the lowest limits that the parser may have. Set if one connection carries requests for several listeners.
+  /// - Parameter parserMinimums: the lowest limits that the parser may have. Set if one connection carries requests for several
+  ///   listeners.
   init(
-    _ settings: [ListenerSetting], of mesh: ProxyDefaults, _ options: ProxyOptions, parsed: MeshHopSettings? = nil,
+    _ settings: [ListenerSetting], of mesh: ProxyDefaults, _ options: ProxyOptions, parserMinimums: MeshHopSettings? = nil,
     firstLog: Int = 0
   ) {
     self.firstLog = firstLog
@@ -80,9 +81,9 @@ final class ConnectionManager: Sendable {
       patches.apply(setting)
     }
     var limits = MessageLimits()
-    limits.headBytes = max(patches.headBytes ?? limits.headBytes, parsed?.headBytes ?? 0)
-    limits.fields = max(patches.headerCount ?? limits.fields, parsed?.headerCount ?? 0)
-    if parsed?.preservesCase == true { defaults.headers.preservesCase = true }
+    limits.headBytes = max(patches.headBytes ?? limits.headBytes, parserMinimums?.headBytes ?? 0)
+    limits.fields = max(patches.headerCount ?? limits.fields, parserMinimums?.headerCount ?? 0)
+    if parserMinimums?.preservesCase == true { defaults.headers.preservesCase = true }
     self.defaults = defaults
     self.limits = limits
     self.patches = patches
@@ -94,7 +95,7 @@ final class ConnectionManager: Sendable {
     self.skipsForwardedFor = skipsForwardedFor
     let skippedHops: Int = skipsForwardedFor ? 1 : 0
     forwardedHops = defaults.trustedProxies.flatMap { $0 > 0 ? $0 - skippedHops : nil }
-    mayLackGatewayEntry = parsed?.gatewaySkipsForwardedFor == true
+    mayLackGatewayEntry = parserMinimums?.gatewaySkipsForwardedFor == true
   }
 
   /// The timeout for a connection's first bytes. On a patched listener, the idle timeout also applies.

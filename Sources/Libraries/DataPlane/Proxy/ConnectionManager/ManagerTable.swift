@@ -16,38 +16,51 @@ final class ManagerTable: Sendable {
 
   /// Listeners with equal settings share a manager.
   private struct Builder {
+    /// No patch names this port, so it gets the settings that hold for every port.
+    static let unnamedPort: UInt16 = 0
+
     let defaults: ProxyDefaults
     let options: ProxyOptions
-    var made: [(settings: [ListenerSetting], parsed: MeshHopSettings?, manager: ConnectionManager)] = []
+    var made: [(settings: [ListenerSetting], parserMinimums: MeshHopSettings?, manager: ConnectionManager)] = []
     var logs: [RequestLog] = []
 
-    mutating func manager(_ settings: [ListenerSetting], parsed: MeshHopSettings? = nil) -> ConnectionManager {
-      if let known = made.first(where: { $0.parsed == parsed && $0.settings == settings }) { return known.manager }
-      let manager = ConnectionManager(settings, of: defaults, options, parsed: parsed, firstLog: logs.count)
+    mutating func manager(_ settings: [ListenerSetting], parserMinimums: MeshHopSettings? = nil) -> ConnectionManager {
+      if let known = made.first(where: { $0.parserMinimums == parserMinimums && $0.settings == settings }) {
+        return known.manager
+      }
+      let manager = ConnectionManager(settings, of: defaults, options, parserMinimums: parserMinimums, firstLog: logs.count)
       logs += manager.patches.logs.map(\.log)
-      made.append((settings, parsed, manager))
+      made.append((settings, parserMinimums, manager))
       return manager
     }
 
-    /// The managers of one workload's ports in one direction.
-    ///
-    /// - Parameter parsed: the lowest limits of the parser. If it is nil, `shared` gets the largest limits of any named port,
-    ///   since a request is parsed before its port is known.
-    mutating func ports(_ patches: [MatchedSettings], parsed: MeshHopSettings?, at site: (UInt16) -> PatchSite) -> Ports {
-      // No patch names port 0, so it gets the settings that hold for every port.
-      let settings = patches.settings(at: site(0))
-      let others = manager(settings, parsed: parsed)
-      var ports = Ports(others: others, shared: others)
-      for port in patches.flatMap(\.namedPorts) {
-        ports.named[port] = manager(patches.settings(at: site(port)), parsed: parsed)
-      }
-      if parsed != nil || ports.named.isEmpty { return ports }
+    /// The managers of one workload's inbound ports. Their parsers accept at least what another node may pass on.
+    mutating func inboundPorts(_ patches: [MatchedSettings], hop: MeshHopSettings, isTLS: Bool) -> Ports {
+      managersByPort(patches, parserMinimums: hop) { PatchSite(inbound: $0, isTLS: isTLS) }
+    }
+
+    /// The managers of the ports that one workload calls. `shared` gets the largest limits of any named port, since a request
+    /// is parsed before its port is known.
+    mutating func outboundPorts(_ patches: [MatchedSettings]) -> Ports {
+      var ports = managersByPort(patches, parserMinimums: nil) { PatchSite(outbound: $0) }
+      if ports.named.isEmpty { return ports }
       var largest = MeshHopSettings()
       for limits in ports.named.values.map(\.limits) {
         largest.include(.headBytes(limits.headBytes))
         largest.include(.headerCount(limits.fields))
       }
-      ports.shared = manager(settings, parsed: largest)
+      ports.shared = manager(patches.settings(at: PatchSite(outbound: Self.unnamedPort)), parserMinimums: largest)
+      return ports
+    }
+
+    private mutating func managersByPort(
+      _ patches: [MatchedSettings], parserMinimums: MeshHopSettings?, at site: (UInt16) -> PatchSite
+    ) -> Ports {
+      let others = manager(patches.settings(at: site(Self.unnamedPort)), parserMinimums: parserMinimums)
+      var ports = Ports(others: others, shared: others)
+      for port in patches.flatMap(\.namedPorts) {
+        ports.named[port] = manager(patches.settings(at: site(port)), parserMinimums: parserMinimums)
+      }
       return ports
     }
   }
@@ -70,9 +83,9 @@ final class ManagerTable: Sendable {
     gateways = snapshot.gateways.map { builder.manager($0.settings) }
     workloads = snapshot.localWorkloads.map(\.listenerPatches).map { patches in
       (
-        builder.ports(patches, parsed: hop) { PatchSite(inbound: $0, isTLS: true) },
-        builder.ports(patches, parsed: hop) { PatchSite(inbound: $0, isTLS: false) },
-        builder.ports(patches, parsed: nil) { PatchSite(outbound: $0) }
+        builder.inboundPorts(patches, hop: hop, isTLS: true),
+        builder.inboundPorts(patches, hop: hop, isTLS: false),
+        builder.outboundPorts(patches)
       )
     }
     logs = builder.logs

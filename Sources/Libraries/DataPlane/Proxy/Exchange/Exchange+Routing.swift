@@ -18,7 +18,8 @@ extension Exchange {
     return snapshot.outbound.indices.contains(index) ? snapshot.outbound[index] : nil
   }
 
-  /// The index of the calling workload's route tables.
+  /// The index of the route table: that of the Sidecar listener on which the request arrived (`isOwn`), if it has one, or else
+  /// the calling workload's.
   @inline(__always) var tableIndex: Int? {
     guard let sourceLocal = peers.sourceLocal else { return nil }
     return (caller.port.isOwn ? ownListener?.table : nil) ?? snapshot.localWorkloads[sourceLocal].outbound
@@ -64,13 +65,14 @@ extension Exchange {
     guard isGateway, let index = caller.gateway(in: state) else {
       return SelectedFilters(from: local, port: routeContext.port, passing: [], in: state)
     }
+    // A request passes the Gateways of its listener. If there are several, only those that its route belongs to count.
     // Read only this property: copying the whole listener would retain each of its members.
-    var passed = snapshot.gateways[index].gateways
-    if passed.count > 1 {
-      passed = snapshot.gateways[index].gateways(
+    var passedGateways = snapshot.gateways[index].gateways
+    if passedGateways.count > 1 {
+      passedGateways = snapshot.gateways[index].gateways(
         ofOwner: routing.plan.route.flatMap { snapshot.gateways[index].gateway(of: $0) })
     }
-    return SelectedFilters(from: local, port: snapshot.gateways[index].port, passing: passed, in: state)
+    return SelectedFilters(from: local, port: snapshot.gateways[index].port, passing: passedGateways, in: state)
   }
 
   var routeRetry: RetryPolicy? {

@@ -57,13 +57,16 @@ extension Exchange {
     var egress: EgressAdmission?
   }
 
+  /// Each attempt after the first follows a `RetryDecision`. Three kinds of decision are counted apart, in `count`, `repicks`
+  /// and `moves`. A `reconnect` sets `mustOpenNew` instead.
   struct RetryState {
-    /// The number of attempts started.
+    /// All attempts started, including the first. Logs and traces show this number.
     var attempts = 0
-    /// The attempts that count against the policy.
+    /// The `retry` decisions. Only these use up the retries that the policy allows.
     var count = 0
-    /// The attempts that followed a `RetryDecision.repick`, and those that followed a `move` or `hedge`.
+    /// The `repick` decisions.
     var repicks = 0
+    /// The `move` and `hedge` decisions.
     var moves: Int = 0
     /// The attempts at silent nodes that go on beside the present one, oldest first; nil where there is none.
     var earlier: [EarlierAttempt]?
@@ -170,10 +173,13 @@ extension Exchange {
     var hasWaitedOnPurpose: Bool = false
     /// The request has ended while it waited for a connection of its pool.
     var hasLeftQueue: Bool = false
-    /// Details of the most recent failed attempt.
+    /// Whether the most recent failed attempt lost the node that it went to.
     var isNodeLost: Bool = false
+    /// Whether that attempt failed because the upstream does not offer extended CONNECT.
     var lacksExtendedConnect: Bool = false
+    /// What ended that attempt's HTTP/2 stream.
     var upstreamCause: HTTP2Cause?
+    /// What ended the client's HTTP/2 stream, if the client has gone.
     var downstreamCause: HTTP2Cause?
     var requestBodyBytes: UInt64 = 0
     var responseBodyBytes: UInt64 = 0

@@ -88,11 +88,7 @@ final class ServingState: Sendable {
     loads = LoadTable(state.snapshot.clusters, after: old?.loads, changed: changed, now: now)
     upstreamTLS = Self.upstreamTLS(state.snapshot, after: old, changed: changed)
     applicationLimits = ApplicationLimits.of(state.snapshot.inbound, after: old?.applicationLimits ?? [])
-    let indicesInOldState = state.snapshot.localWorkloads.map { local in
-      state.snapshot.workloads.indices.contains(local.workload)
-        ? old?.localWorkload(key: state.snapshot.workloads[local.workload].key) : nil
-    }
-    activity = indicesInOldState.map { $0.flatMap { old?.activity[$0] } ?? WorkloadActivity() }
+    activity = Self.activities(of: state.snapshot, after: old)
     let keys = TokenKeys(for: state.snapshot.tokenRules, fetched: state.keySets, after: old?.tokenKeys)
     tokenKeys = keys
     policies = state.snapshot.localWorkloads.map { InboundPolicies($0, keys) }
@@ -122,10 +118,7 @@ final class ServingState: Sendable {
     hasExposedHosts = state.snapshot.gateways.contains { $0.exposedHosts != nil }
     self.generation = generation
     policyNumber = old.flatMap { state.snapshot.hasSamePolicies(as: $0.snapshot) ? $0.policyNumber : nil } ?? generation
-    sourceLines = state.snapshot.localWorkloads.map { local in
-      guard state.snapshot.workloads.indices.contains(local.workload) else { return nil }
-      return HeaderLine(Names.meshSource, Array(state.snapshot.workloads[local.workload].key.utf8))
-    }
+    sourceLines = Self.sourceHeaderLines(of: state.snapshot)
     let shared = state.snapshot.sharing.filter { state.snapshot.services.indices.contains($0) }.map { index in
       (key: Array("\(state.snapshot.services[index].namespace)/\(state.snapshot.services[index].host)".utf8), value: index)
     }
@@ -153,6 +146,23 @@ final class ServingState: Sendable {
     tls = TLSMaterial(
       state.snapshot, state.identities, inboundNames: inboundTargets.names, upstream: upstreamTLS, after: old?.tls)
     localByWorkload = byWorkload
+  }
+
+  /// The activity of each local workload. One that `old` has too keeps its activity.
+  private static func activities(of snapshot: MeshSnapshot, after old: ServingState?) -> [WorkloadActivity] {
+    let indicesInOldState = snapshot.localWorkloads.map { local in
+      snapshot.workloads.indices.contains(local.workload)
+        ? old?.localWorkload(key: snapshot.workloads[local.workload].key) : nil
+    }
+    return indicesInOldState.map { $0.flatMap { old?.activity[$0] } ?? WorkloadActivity() }
+  }
+
+  /// For each local workload, the header that names it as the source of a request.
+  private static func sourceHeaderLines(of snapshot: MeshSnapshot) -> [HeaderLine?] {
+    snapshot.localWorkloads.map { local in
+      guard snapshot.workloads.indices.contains(local.workload) else { return nil }
+      return HeaderLine(Names.meshSource, Array(snapshot.workloads[local.workload].key.utf8))
+    }
   }
 
   /// The settings of all clusters that originate TLS. The old set is kept if no changed or removed cluster does so, or did.

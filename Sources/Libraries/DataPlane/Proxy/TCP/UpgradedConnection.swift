@@ -40,7 +40,8 @@ final class UpgradedConnection: ClientConnection, TCPRelayObserver, MovableCall,
     relay.start(preamble: server.greeting)
   }
 
-  /// The exchange, unless it belongs to a stream of the client's HTTP/2 connection, which then looks after it.
+  /// The exchange, if the client has handed over its whole socket. Nil if the client is a stream of an HTTP/2 connection, which
+  /// then looks after the exchange, and also nil once the request is recorded.
   private var ownExchange: Exchange? { client is SocketEnd ? exchange : nil }
 
   /// Lets go of the exchange. Returns what it has to record.
@@ -67,12 +68,16 @@ final class UpgradedConnection: ClientConnection, TCPRelayObserver, MovableCall,
 
   private var idleLimit: Duration { exchange?.manager.streamIdleTimeout ?? worker.state.options.stalledTimeout }
 
-  /// Without a stream idle timeout, only a client that has stopped reading is ended.
+  /// Sets the timer again, and then does one of three things:
+  /// - If bytes have moved within `idleLimit`, nothing.
+  /// - Otherwise, if a stream idle timeout is set or the client has stopped reading, it ends the request.
+  /// - Otherwise the connection is merely quiet. It stays open, and keep-alive probes find out whether the client is still
+  ///   there.
   func timerFired(_ token: TimerToken) {
     guard token == timer, let exchange else { return }
-    let rest = movedAt + idleLimit - worker.loop.now
-    timer = worker.loop.schedule(after: rest > .zero ? rest : idleLimit, self)
-    guard rest <= .zero else { return }
+    let timeLeft = movedAt + idleLimit - worker.loop.now
+    timer = worker.loop.schedule(after: timeLeft > .zero ? timeLeft : idleLimit, self)
+    guard timeLeft <= .zero else { return }
     if exchange.manager.streamIdleTimeout != nil || relay?.waitsForClient == true { return exchange.streamIdle() }
     client?.startKeepAlive()
   }
@@ -98,7 +103,11 @@ final class UpgradedConnection: ClientConnection, TCPRelayObserver, MovableCall,
   func exchanges(where isWanted: (Exchange) -> Bool) -> [Exchange] { ownExchange.map { isWanted($0) ? [$0] : [] } ?? [] }
 
   var backlogs: [Backlog] {
-    guard let relay, relay.waitsForClient || relay.waitsForServer, exchange?.tunnel == nil else { return [] }
+    guard let relay, relay.waitsForClient || relay.waitsForServer else { return [] }
+    // This is not the same as `ownExchange == nil`: once the request is recorded, the backlog is reported here for either kind
+    // of client.
+    let isLookedAfterByHTTP2Connection: Bool = exchange?.tunnel != nil
+    if isLookedAfterByHTTP2Connection { return [] }
     let heldBytes = (server as? UpstreamTunnel)?.heldBytes ?? (client as? TunnelEnd)?.heldBytes ?? 0
     let now = worker.loop.now
     let backlog = Backlog(standstill: now - movedAt, age: now - began, heldBytes: heldBytes) { [self] in

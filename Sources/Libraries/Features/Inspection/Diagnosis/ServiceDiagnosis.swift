@@ -13,7 +13,7 @@ struct ServiceDiagnosis: Sendable {
   private let breakdown: CallBreakdown
   private let circumstances: CallCircumstances
   /// The services that have callers themselves, and so may pass the requests of strangers on.
-  private var innerServices: Set<CallParty> { circumstances.inner }
+  private var innerServices: Set<CallParty> { circumstances.calledServices }
 
   init(_ rows: [CallBreakdown.Row], of breakdown: CallBreakdown, _ circumstances: CallCircumstances) {
     self.circumstances = circumstances

@@ -19,19 +19,24 @@ public struct MeshHealth: Sendable {
     lines = graph.lines.map { _ in .usual }
     calls = CallProblems(graph, facts)
     services = graph.services.map { _ in .usual }
+    // The order matters. The problems of nodes and gateways come first, because `folded` knows them by their position. Among
+    // problems of equal rank, the earlier one is listed first.
     judgeNodes()
     judgeGateways()
-    let leading = problems.count
+    let nodeAndGatewayCount = problems.count
     judgeDestinations()
     judgeEndpoints()
     judgeEjections()
     judgeReplicas()
+    // The next three build on each other: calls are linked to the problems of refusals, and stopped
+    // workloads are recognised by failing calls.
     judgeRefusals()
     judgeCalls()
     judgeStoppedWorkloads()
     judgeGuards()
+    // This adds to the remedies of the problems above, so it comes last.
     suspectTrial()
-    problems = problems.folded(leading: leading)
+    problems = problems.folded(leading: nodeAndGatewayCount)
   }
 
   /// Adds a problem, and raises its service's level. `complete` sets any further fields.
@@ -198,27 +203,44 @@ public struct MeshHealth: Sendable {
       guard shouldServe || (isCalled(index) && flow.numbers.failures > 0) else { continue }
       // A caller without endpoints is a client that nobody can call.
       if service.callers.isEmpty, !service.calls.isEmpty, crash == nil { continue }
-      let change = calls.diagnosis.findings.first { $0.service == party }.flatMap(calls.onsets.change)
-      let since = change.map { ", since revision \($0.revision)" } ?? ""
+      let lack: EndpointLack = lackOfEndpoints(at: index)
       let selector = facts.emptySelectors[party.id].map { ": its selector \($0) matches no workload" }
-      let formerNodes = facts.stoppedServices.filter { $0.value.contains(party.id) }.keys.sorted()
-      let hasStopped = service.endpoints == 0 && selector == nil
-      var advice =
-        selector == nil ? "find out why its health check fails" : "correct the selector, or start such a workload"
-      if hasStopped { advice = formerNodes.isEmpty ? "start it again" : "start it again on \(Self.list(formerNodes))" }
-      let state = hasStopped ? "has no workload any more" : "has no healthy endpoint\(since)"
-      let lastNodes = formerNodes.isEmpty ? stoppedNodes : formerNodes
-      let nodes = hasStopped ? lastNodes : []
-      let remedy = facts.drainedHosts[party.id]?.first.map { "its node is drained: mesh-node node undrain \($0)" }
+      let undrain = facts.drainedHosts[party.id]?.first.map { "its node is drained: mesh-node node undrain \($0)" }
       say(
         .noEndpoint, isCalled(index) && flow.minute.requests > 0 ? .failing : .atRisk, since: flow.failingSince,
-        "\(party.name) \(state)\(crash ?? selector ?? "")", Self.link("service", "name", party.id), service: index
+        "\(party.name) \(lack.state)\(crash ?? selector ?? "")", Self.link("service", "name", party.id), service: index
       ) { [hosts = facts.hosts[party.id] ?? []] in
-        $0.remedy = remedy ?? "\(advice); see \(Self.describing(party))"
+        $0.remedy = undrain ?? "\(lack.advice); see \(Self.describing(party))"
         $0.hosts = hosts
-        $0.nodes = nodes
+        $0.nodes = lack.nodes
       }
     }
+  }
+
+  /// The words for a service without a healthy endpoint.
+  private struct EndpointLack {
+    let state: String
+    let advice: String
+    /// If the service's workloads have stopped, the nodes on which they probably ran.
+    var nodes: [String] = []
+  }
+
+  /// Tells three cases apart: the selector matches nothing, the endpoints fail their health check, or the workloads have
+  /// stopped.
+  private func lackOfEndpoints(at index: Int) -> EndpointLack {
+    let service = graph.services[index]
+    let party = service.party
+    let change = calls.diagnosis.findings.first { $0.service == party }.flatMap(calls.onsets.change)
+    let since = change.map { ", since revision \($0.revision)" } ?? ""
+    let unhealthy: String = "has no healthy endpoint\(since)"
+    if facts.emptySelectors[party.id] != nil {
+      return EndpointLack(state: unhealthy, advice: "correct the selector, or start such a workload")
+    }
+    if service.endpoints != 0 { return EndpointLack(state: unhealthy, advice: "find out why its health check fails") }
+    let formerNodes = facts.stoppedServices.filter { $0.value.contains(party.id) }.keys.sorted()
+    let stopped: String = "has no workload any more"
+    if formerNodes.isEmpty { return EndpointLack(state: stopped, advice: "start it again", nodes: stoppedNodes) }
+    return EndpointLack(state: stopped, advice: "start it again on \(Self.list(formerNodes))", nodes: formerNodes)
   }
 
   private mutating func judgeEjections() {
@@ -381,26 +403,40 @@ public struct MeshHealth: Sendable {
 
   /// Whether frequent refusals began at most one and a half time steps after a change that concerns them.
   private func hasBegunWithChange(_ refusal: RecentRefusal) -> Bool {
-    let youngest = refusal.sinceFirst - min(refusal.sinceFirst, HealthRules.changeMarginMilliseconds)
-    return refusal.lastMinute >= HealthRules.requestsMin / 2
-      && hasChange(for: refusal) { age in
-        let timeUntilFirstRefusal: UInt64 = age - min(age, refusal.sinceFirst)
-        return age >= youngest && timeUntilFirstRefusal <= CallSeriesSteps.milliseconds * 3 / 2
-      }
+    let isFrequent: Bool = refusal.lastMinute >= HealthRules.requestsMin / 2
+    guard isFrequent else { return false }
+    return hasChange(for: refusal) { changeAge in
+      // At most one of these two is not 0. A change that seems slightly late is accepted, because the times are inexact.
+      let changeLead: UInt64 = Self.time(fromAge: changeAge, toAge: refusal.sinceFirst)
+      let changeLag: UInt64 = Self.time(fromAge: refusal.sinceFirst, toAge: changeAge)
+      return changeLag <= HealthRules.changeMarginMilliseconds && changeLead <= CallSeriesSteps.milliseconds * 3 / 2
+    }
   }
 
   /// Whether the refusals have stopped, and a change that concerns them came after the first one and around or after the last.
   private func hasEndedWithChange(_ refusal: RecentRefusal) -> Bool {
     let margin = HealthRules.changeMarginMilliseconds
-    // A caller that calls rarely may only be pausing.
-    let pause = min(60_000, refusal.sinceFirst - min(refusal.sinceFirst, refusal.sinceLast)) / (max(2, refusal.lastMinute) - 1)
-    return refusal.sinceLast > 2 * max(margin, pause)
-      && hasChange(for: refusal) { age in age + margin < refusal.sinceFirst && age < refusal.sinceLast + margin }
+    let refusingTime: UInt64 = min(60_000, Self.time(fromAge: refusal.sinceFirst, toAge: refusal.sinceLast))
+    let meanGap: UInt64 = refusingTime / (max(2, refusal.lastMinute) - 1)
+    // A caller that calls rarely may only be pausing, so the silence must outlast two of its gaps between refusals.
+    let hasStopped: Bool = refusal.sinceLast > 2 * max(margin, meanGap)
+    guard hasStopped else { return false }
+    return hasChange(for: refusal) { changeAge in
+      let isWellAfterFirst: Bool = Self.time(fromAge: refusal.sinceFirst, toAge: changeAge) > margin
+      let isWellBeforeLast: Bool = changeAge >= refusal.sinceLast + margin
+      return isWellAfterFirst && !isWellBeforeLast
+    }
   }
+
+  /// The milliseconds from one event to a second, or 0 if the second came first. An age is the time since an event, so the
+  /// earlier event has the greater age.
+  private static func time(fromAge first: UInt64, toAge second: UInt64) -> UInt64 { first - min(first, second) }
 
   /// Whether a change of the configuration concerns the refused calls, and `fits` accepts its age in milliseconds.
   private func hasChange(for refusal: RecentRefusal, aged fits: (UInt64) -> Bool) -> Bool {
     guard let service = index(of: refusal.call.service).map({ graph.services[$0].party }) else { return false }
+    // Strangers are refused at a gateway, so `service` is that gateway. Changes are matched against the calls that a gateway
+    // sends, and a request that is refused there is sent `.nowhere`.
     let ends: (caller: CallParty, called: CallParty)? =
       refusal.isOfStrangers
       ? (service, .nowhere) : graph.index(of: refusal.call.caller.id).map { (graph.services[$0].party, service) }
@@ -426,8 +462,10 @@ public struct MeshHealth: Sendable {
     let lastRefusal: UInt64 = facts.now - min(facts.now, refusal.sinceLast)
     // The refusals began before the node came back, and ended within ten seconds of that.
     let hasReturned = since + 10_000 >= lastRefusal && since > firstRefusal
-    // The callers' node counts the calls to a port without a workload as failures.
-    return hasReturned || refusal.call.service == .unknown
+    // No service is known at the called port, as when its workload has stopped. The callers' node counts such calls as
+    // failures.
+    let isPortWithoutWorkload: Bool = refusal.call.service == .unknown
+    return hasReturned || isPortWithoutWorkload
   }
 
   private mutating func judgeGuards() {

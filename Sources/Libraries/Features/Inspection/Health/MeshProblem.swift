@@ -120,35 +120,8 @@ extension [MeshProblem] {
   ///
   /// - Parameter leading: the number of problems at the start that are about nodes and gateways. Within a level they come first, in order.
   func folded(leading: Int) -> [MeshProblem] {
-    // Give each problem at most one cause. A cause that the diagnosis has found wins over one that `explains` guesses.
-    var causes: [Int: Int] = [:]
-    func root(of index: Int) -> Int { causes[index].map(root) ?? index }
-    // Skip per-service problems without dependents: a mesh may have thousands, and they explain only what depends on them.
-    let general = indices.filter {
-      ![.noEndpoint, .serviceFailing, .serviceSlow].contains(self[$0].code) || !self[$0].dependents.isEmpty
-    }
-    let ofServices = Dictionary(grouping: indices.filter { self[$0].service != nil }) { self[$0].service }
-    let causeByFinding = Dictionary(indices.flatMap { index in self[index].explainedFindings.map { ($0, index) } }) {
-      first, _ in
-      first
-    }
-    for index in indices {
-      let diagnosed = self[index].finding.flatMap { causeByFinding[$0] }.map { [$0] } ?? []
-      let guessed = ((ofServices[self[index].service] ?? []) + general).filter { self[$0].explains(self[index]) }
-      causes[index] = (diagnosed + guessed).first { root(of: $0) != index }
-    }
-    // Put each consequence under the root of its chain of causes, which takes on its level, weight and callers.
-    var all = self
-    for index in indices where causes[index] != nil {
-      let cause = root(of: index)
-      var consequence = self[index]
-      // Peers go on calling a host in maintenance. That is expected, unlike a service that has no other host.
-      if self[cause].code == .maintenance, consequence.code != .noEndpoint { consequence.level = .atRisk }
-      all[cause].consequences.append(consequence)
-      all[cause].level = Swift.max(all[cause].level, consequence.level)
-      all[cause].weight = Swift.max(all[cause].weight, consequence.weight)
-      all[cause].callers.formUnion(consequence.callers)
-    }
+    let causes: [Int: Int] = directCauses()
+    var all: [MeshProblem] = withConsequences(by: causes)
     func rank(_ index: Int) -> (HealthLevel, UInt64, Int) {
       let isOfNodes = all[index].service == nil && !all[index].nodes.isEmpty
       let comesFirst = index < leading || isOfNodes
@@ -156,22 +129,8 @@ extension [MeshProblem] {
     }
     let roots = indices.filter { causes[$0] == nil }.sorted { rank($0) > rank($1) }
     let rootsByCaller = Dictionary(roots.flatMap { index in all[index].callers.map { ($0, [index]) } }, uniquingKeysWith: +)
-    let rootByFinding = Dictionary(indices.compactMap { index in self[index].finding.map { ($0, root(of: index)) } }) { $1 }
-    // For each root, the roots that may have caused it. Each of those, and their own suspects, may affect its services.
-    var suspects: [Int: [Int]] = [:]
-    for index in indices {
-      for later in self[index].precededFindings.compactMap({ rootByFinding[$0] }) {
-        suspects[later, default: []].append(root(of: index))
-      }
-    }
-    for index in roots {
-      var open: [Int] = suspects[index] ?? []
-      let affected: [String] = ([all[index]] + all[index].consequences).compactMap(\.service)
-      while let suspect = open.popLast() {
-        if !all[suspect].mayAffect.isSuperset(of: affected) { open += suspects[suspect] ?? [] }
-        all[suspect].mayAffect.formUnion(affected)
-      }
-    }
+    let suspects: [Int: [Int]] = suspectsByRoot(causes)
+    all.noteWhatSuspectsMayAffect(suspects, of: roots)
     // List the roots by rank, but each one after its suspects and after the services that it calls.
     var seen: Set<Int> = []
     func afterCallees(_ index: Int) -> [MeshProblem] {
@@ -185,5 +144,71 @@ extension [MeshProblem] {
       return deeper.flatMap(afterCallees) + [problem]
     }
     return roots.flatMap(afterCallees)
+  }
+
+  /// The problem at the start of a chain of causes.
+  private static func root(of index: Int, _ causes: [Int: Int]) -> Int { causes[index].map { root(of: $0, causes) } ?? index }
+
+  /// Gives each problem at most one cause, both by index. A cause that the diagnosis has found wins over one that `explains`
+  /// guesses.
+  private func directCauses() -> [Int: Int] {
+    var causes: [Int: Int] = [:]
+    // Skip per-service problems without dependents: a mesh may have thousands, and they explain only what depends on them.
+    let general = indices.filter {
+      ![.noEndpoint, .serviceFailing, .serviceSlow].contains(self[$0].code) || !self[$0].dependents.isEmpty
+    }
+    let ofServices = Dictionary(grouping: indices.filter { self[$0].service != nil }) { self[$0].service }
+    let causeByFinding = Dictionary(indices.flatMap { index in self[index].explainedFindings.map { ($0, index) } }) {
+      first, _ in
+      first
+    }
+    for index in indices {
+      let diagnosed = self[index].finding.flatMap { causeByFinding[$0] }.map { [$0] } ?? []
+      let guessed = ((ofServices[self[index].service] ?? []) + general).filter { self[$0].explains(self[index]) }
+      causes[index] = (diagnosed + guessed).first { Self.root(of: $0, causes) != index }
+    }
+    return causes
+  }
+
+  /// Puts each consequence under the root of its chain of causes, which takes on its level, weight and callers.
+  private func withConsequences(by causes: [Int: Int]) -> [MeshProblem] {
+    var all = self
+    for index in indices where causes[index] != nil {
+      let cause = Self.root(of: index, causes)
+      var consequence = self[index]
+      // Peers go on calling a host in maintenance. That is expected, unlike a service that has no other host.
+      if self[cause].code == .maintenance, consequence.code != .noEndpoint { consequence.level = .atRisk }
+      all[cause].consequences.append(consequence)
+      all[cause].level = Swift.max(all[cause].level, consequence.level)
+      all[cause].weight = Swift.max(all[cause].weight, consequence.weight)
+      all[cause].callers.formUnion(consequence.callers)
+    }
+    return all
+  }
+
+  /// For each root, the roots that may have caused it.
+  private func suspectsByRoot(_ causes: [Int: Int]) -> [Int: [Int]] {
+    let rootByFinding = Dictionary(
+      indices.compactMap { index in self[index].finding.map { ($0, Self.root(of: index, causes)) } }
+    ) { $1 }
+    var suspects: [Int: [Int]] = [:]
+    for index in indices {
+      for later in self[index].precededFindings.compactMap({ rootByFinding[$0] }) {
+        suspects[later, default: []].append(Self.root(of: index, causes))
+      }
+    }
+    return suspects
+  }
+
+  /// The suspects of a root, and their own suspects, may affect the services of that root and of its consequences.
+  private mutating func noteWhatSuspectsMayAffect(_ suspects: [Int: [Int]], of roots: [Int]) {
+    for index in roots {
+      var open: [Int] = suspects[index] ?? []
+      let affected: [String] = ([self[index]] + self[index].consequences).compactMap(\.service)
+      while let suspect = open.popLast() {
+        if !self[suspect].mayAffect.isSuperset(of: affected) { open += suspects[suspect] ?? [] }
+        self[suspect].mayAffect.formUnion(affected)
+      }
+    }
   }
 }

@@ -38,48 +38,65 @@ struct RequestExplainer {
       throw AdminFailure.invalid("clients of a gateway have no identity of the mesh: ask without a caller")
     }
     if target.isOpaque { return try await node.connectionExplainer.explain(request, target, snapshot) }
-    var explanation: Explanation
-    let caller: ExplainCaller
-    var enteredGateway: GatewayListener?
+    if let port = request.gatewayPort { return try await explainAtGateway(request, target, port: port, snapshot) }
+    let caller = try await ExplainCaller(request, snapshot, on: node.settings, principals: node.callerPrincipals)
+    var explanation: Explanation = try await node.outboundExplainer(from: caller.sender, in: snapshot).route(request, &target)
+    if request.caller != nil { explanation.add(caller: caller.words(snapshot)) }
+    return await answer(request, target, explanation, from: caller, snapshot)
+  }
+
+  /// Explains a request that enters the mesh at a gateway port of this node.
+  private func explainAtGateway(_ request: ExplainRequest, _ asked: ExplainTarget, port: UInt16, _ snapshot: MeshSnapshot)
+    async throws -> ExplainAnswer
+  {
+    let listener: GatewayListener = try await gateway(port, at: request.gatewayAddress, for: asked, snapshot)
+    let caller = ExplainCaller(snapshot.localWorkloads[listener.localWorkload])
+    var target: ExplainTarget = asked
+    // The head rules may rewrite the head, and may answer the request before it is routed.
+    let earlyReply = listener.applyHeadRules(to: &target.head, in: snapshot)
+    let explanation: Explanation
     var responsePolicies: [ResponsePolicy] = []
-    if let port = request.gatewayPort {
-      let gateway = try await gateway(port, at: request.gatewayAddress, for: target, snapshot)
-      enteredGateway = gateway
-      caller = ExplainCaller(snapshot.localWorkloads[gateway.localWorkload])
-      let asked: RequestHead = target.head
-      if let reply = gateway.applyHeadRules(to: &target.head, in: snapshot) {
-        let answered = Explanation(asked, answeredWith: reply, at: gateway)
-        var found = await answer(request, target, answered, from: caller, snapshot)
-        await addState(of: gateway, to: &found)
-        return found
-      }
-      let access: AccessPolicies = gateway.access(for: target.head, isHTTPS: target.isHTTPS)
-      let entrance = await place("the gateway", access, target.call(from: nil, to: "", port: port))
-      let (head, claims) = entrance.admitted
-      target.head = head ?? target.head
-      explanation = Explanation(target.head, isHTTPS: target.isHTTPS, at: gateway, snapshot, claims: claims)
-      explanation.add([entrance.forOwnResponse(at: gateway, isHTTPS: target.isHTTPS)], isBeforeRoutes: true)
-      responsePolicies = explanation.add(responsePoliciesFor: target.head, isHTTPS: target.isHTTPS, at: gateway)
-      if explanation.addLogin(for: target.head, at: gateway, isHTTPS: target.isHTTPS, claims) {
-        let isPatched = snapshot.localWorkloads[gateway.localWorkload].patches != nil
-        explanation.addPathVariants(of: target.head, at: gateway, isHTTPS: target.isHTTPS, isPatched: isPatched, claims)
-      }
-      if access.requests.testsClientAddress {
-        explanation.verdict.sentence +=
-          "; that depends on the client's address, and holds for one in none of the policies' ranges"
-      }
-      explanation.add(limits.rateLimits(at: gateway, for: target.head, by: explanation, snapshot))
+    if let earlyReply {
+      explanation = Explanation(asked.head, answeredWith: earlyReply, at: listener)
     } else {
-      caller = try await ExplainCaller(request, snapshot, on: node.settings, principals: node.callerPrincipals)
-      explanation = try await node.outboundExplainer(from: caller.sender, in: snapshot).route(request, &target)
-      if request.caller != nil { explanation.add(caller: caller.words(snapshot)) }
+      let routed = await admitAndRoute(&target, at: listener, port: port, snapshot)
+      explanation = routed.explanation
+      responsePolicies = routed.responsePolicies
     }
-    var found = await answer(request, target, explanation, from: caller, snapshot)
-    if let enteredGateway { await addState(of: enteredGateway, to: &found) }
+    var result: ExplainAnswer = await answer(request, target, explanation, from: caller, snapshot)
+    await addState(of: listener, to: &result)
     if !responsePolicies.isEmpty {
-      found.notes += ResponsePolicyReport(await node.snapshots.serving).notes(about: responsePolicies)
+      result.notes += ResponsePolicyReport(await node.snapshots.serving).notes(about: responsePolicies)
     }
-    return found
+    return result
+  }
+
+  /// Takes the request through the gateway's access policies, routes, login and rate limits. `target` gets the head as it is
+  /// after JWT verification.
+  ///
+  /// - Returns: the explanation so far, and the BackendTrafficPolicies that bear on the response.
+  private func admitAndRoute(_ target: inout ExplainTarget, at gateway: GatewayListener, port: UInt16, _ snapshot: MeshSnapshot)
+    async -> (explanation: Explanation, responsePolicies: [ResponsePolicy])
+  {
+    let isHTTPS: Bool = target.isHTTPS
+    let access: AccessPolicies = gateway.access(for: target.head, isHTTPS: isHTTPS)
+    let entrance = await policyPoint("the gateway", access, target.call(from: nil, to: "", port: port))
+    let (verifiedHead, claims) = entrance.admitted
+    target.head = verifiedHead ?? target.head
+    var explanation = Explanation(target.head, isHTTPS: isHTTPS, at: gateway, snapshot, claims: claims)
+    explanation.add([entrance.forOwnResponse(at: gateway, isHTTPS: isHTTPS)], isBeforeRoutes: true)
+    let responsePolicies: [ResponsePolicy] = explanation.add(responsePoliciesFor: target.head, isHTTPS: isHTTPS, at: gateway)
+    let goesOnAfterLogin: Bool = explanation.addLogin(for: target.head, at: gateway, isHTTPS: isHTTPS, claims)
+    if goesOnAfterLogin {
+      let isPatched = snapshot.localWorkloads[gateway.localWorkload].patches != nil
+      explanation.addPathVariants(of: target.head, at: gateway, isHTTPS: isHTTPS, isPatched: isPatched, claims)
+    }
+    if access.requests.testsClientAddress {
+      explanation.verdict.sentence +=
+        "; that depends on the client's address, and holds for one in none of the policies' ranges"
+    }
+    explanation.add(limits.rateLimits(at: gateway, for: target.head, by: explanation, snapshot))
+    return (explanation, responsePolicies)
   }
 
   /// Adds which node holds the listener's address and, if its port is not open, why.
@@ -96,7 +113,7 @@ struct RequestExplainer {
     }
   }
 
-  /// Adds the policies of the receivers to the explanation of the route.
+  /// Completes the explanation of the route with the policies of the receivers, and makes the answer from it.
   func answer(
     _ request: ExplainRequest, _ target: ExplainTarget, _ routed: Explanation, from caller: ExplainCaller,
     _ snapshot: MeshSnapshot
@@ -104,23 +121,51 @@ struct RequestExplainer {
     var explanation = routed
     var caller = caller
     caller.isForeign = await node.snapshots.trustedDomains?.isForeign(caller.identity.trustDomain) == true
-    if caller.isForeign, let cluster = node.siteExplainer.cluster(of: target, in: request.namespace, snapshot) {
-      explanation.arrive(at: cluster, snapshot)
-      explanation.add(caller: "\(caller.identity)")
-    }
-    if request.gatewayPort == nil, [.passthrough, .blackHole].contains(explanation.verdict.kind),
+    if caller.isForeign { addArrivalFromOtherSite(of: request, target, from: caller, to: &explanation, snapshot) }
+    if request.gatewayPort == nil { addHintAtWrongPort(of: request, target, to: &explanation, snapshot) }
+    await addReceivers(of: target, from: caller, to: &explanation, snapshot)
+    return await answerWithNotes(request, target, explanation, from: caller)
+  }
+
+  /// A caller of another site has done its own routing, so its request arrives directly at the service's cluster.
+  private func addArrivalFromOtherSite(
+    of request: ExplainRequest, _ target: ExplainTarget, from caller: ExplainCaller, to explanation: inout Explanation,
+    _ snapshot: MeshSnapshot
+  ) {
+    guard let cluster = node.siteExplainer.cluster(of: target, in: request.namespace, snapshot) else { return }
+    explanation.arrive(at: cluster, snapshot)
+    explanation.add(caller: "\(caller.identity)")
+  }
+
+  /// If no route matches because the service lacks the requested port, names the ports that it has.
+  private func addHintAtWrongPort(
+    of request: ExplainRequest, _ target: ExplainTarget, to explanation: inout Explanation, _ snapshot: MeshSnapshot
+  ) {
+    if [.passthrough, .blackHole].contains(explanation.verdict.kind),
       let ports = ServicePorts(of: target.host, in: request.namespace, snapshot), !ports.contains(target.port)
     {
       explanation.verdict.sentence += "; \(ports.words), not \(target.port)"
     }
+  }
+
+  /// Adds the path, the policies and the rate limits at the receivers that the request may reach.
+  private func addReceivers(
+    of target: ExplainTarget, from caller: ExplainCaller, to explanation: inout Explanation, _ snapshot: MeshSnapshot
+  ) async {
     let receivers = ExplainReceiver.all(of: explanation, target, isRoutedHere: !caller.isForeign, snapshot)
     if !target.isOpaque, explanation.clusters.flatMap(\.endpointsInUse).contains(where: { $0.workload != nil }) {
       explanation.add(pathAtWorkloadOf: target.head, by: PathNormalization(snapshot.settings.pathNormalization))
     }
-    let places = await self.places(at: receivers, of: target, by: explanation, from: caller, snapshot)
+    let points = await policyPoints(at: receivers, of: target, by: explanation, from: caller, snapshot)
     let mayLeaveSite = explanation.clusters.flatMap(\.endpointsInUse).contains { $0.site != nil }
-    explanation.add(places.map(\.place), mayGoElsewhere: mayLeaveSite || places.count < receivers.count)
-    if !target.isOpaque { explanation.add(places.flatMap(\.limits)) }
+    explanation.add(points.map(\.point), mayGoElsewhere: mayLeaveSite || points.count < receivers.count)
+    if !target.isOpaque { explanation.add(points.flatMap(\.limits)) }
+  }
+
+  /// Adds what is not part of the request's way: other sites, a change on trial, and notes about the host.
+  private func answerWithNotes(
+    _ request: ExplainRequest, _ target: ExplainTarget, _ explanation: Explanation, from caller: ExplainCaller
+  ) async -> ExplainAnswer {
     let host = explanation.virtualHost.map { String($0.prefix { $0 != ":" }) }
     let trial = await node.trialNotes.note()
     let sites: [String] = node.siteExplainer.ways(of: explanation, from: caller.identity)
@@ -132,7 +177,8 @@ struct RequestExplainer {
       explanation: explanation, notes: notes, caller: identity, sites: sites.isEmpty ? nil : sites)
   }
 
-  private func place(
+  /// A point at which access policies judge the request: a gateway, a workload, or the way out of the mesh.
+  private func policyPoint(
     _ name: String, _ access: AccessPolicies, _ call: InboundCall<RequestHead>, _ borrowed: PeerKeySets = PeerKeySets()
   ) async -> Explanation.Place {
     let keys = await borrowed.keys(for: access.tokens, besides: node.snapshots)
@@ -141,11 +187,11 @@ struct RequestExplainer {
 
   /// The policies and rate limits that the request meets at each receiver. A server outside the mesh is left out unless
   /// policies apply to it.
-  private func places(
+  private func policyPoints(
     at receivers: [ExplainReceiver], of target: ExplainTarget, by explanation: Explanation, from caller: ExplainCaller,
     _ snapshot: MeshSnapshot
-  ) async -> [(place: Explanation.Place, limits: [Explanation.RateLimitView])] {
-    var places: [(place: Explanation.Place, limits: [Explanation.RateLimitView])] = []
+  ) async -> [(point: Explanation.Place, limits: [Explanation.RateLimitView])] {
+    var points: [(point: Explanation.Place, limits: [Explanation.RateLimitView])] = []
     var borrowed = PeerKeySets()
     var askedNodes = Set<String>()
     let atWorkload: RequestHead = explanation.delivered(target.head, by: PathNormalization(snapshot.settings.pathNormalization))
@@ -163,16 +209,16 @@ struct RequestExplainer {
         {
           borrowed.add(keys)
         }
-        var found: Explanation.Place = await place(workload, access, call, borrowed)
+        var found: Explanation.Place = await policyPoint(workload, access, call, borrowed)
         found.declared = receiver.declared
         found.foreignRefusal = await self.node.siteExplainer.refusal(
           of: caller, at: "\(workload)@\(node)", port: receiver.port, access)
-        places.append((found, await limits.rateLimits(of: workload, on: node, call, snapshot)))
+        points.append((found, await limits.rateLimits(of: workload, on: node, call, snapshot)))
       } else if let service = receiver.service, let access = receiver.leaving(snapshot) {
-        places.append((await place(snapshot.services[service].host, access, call), []))
+        points.append((await policyPoint(snapshot.services[service].host, access, call), []))
       }
     }
-    return places
+    return points
   }
 
   /// The gateway server that gets the request. If the port has several, it is the one whose certificate serves the host.
@@ -186,9 +232,9 @@ struct RequestExplainer {
     }
     guard !all.isEmpty else {
       let open = Set(snapshot.gateways.map(\.place.name)).sorted().joined(separator: ", ")
-      let place: String = "\(port)" + (address.map { " at \($0)" } ?? "")
+      let portAndAddress: String = "\(port)" + (address.map { " at \($0)" } ?? "")
       throw await failure(
-        "node \(node.name) opens no gateway port \(place)\(open.isEmpty ? "" : "; it opens \(open)"); try --node")
+        "node \(node.name) opens no gateway port \(portAndAddress)\(open.isEmpty ? "" : "; it opens \(open)"); try --node")
     }
     let fitting = all.filter { $0.role.isTLS == target.isHTTPS }
     guard !fitting.isEmpty else {

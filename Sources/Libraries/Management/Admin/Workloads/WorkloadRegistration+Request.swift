@@ -38,29 +38,12 @@ extension WorkloadRegistration {
     }
     let address = AddressForm.canonical(AddressForm.unbracketed(request.address ?? nodeAddress))
     guard IPAddress(address) != nil else { throw AdminFailure.invalid("'\(address)' is not an IP address") }
-    for forward in request.forwards ?? [] where forward.port == 0 || forward.target == 0 || forward.host.isEmpty {
-      throw AdminFailure.invalid("a forward needs a port, a host and the host's port")
-    }
-    // Only a previously accepted registration knows both its outbound port and its outbound address.
-    try request.checkTexts(isReturning: request.outboundPort != nil && request.outboundAddress != nil)
-    if request.port == 0, let option = request.optionThatNeedsPort {
-      throw AdminFailure.invalid("\(option) needs a port: say where the application listens, with --port")
-    }
-    if let choice = request.labels[ClientAddress.label], ClientAddress(rawValue: choice) == nil {
-      throw AdminFailure.invalid("--client-address is caller or local, not '\(choice)'")
-    }
+    try Self.checkOptions(of: request)
     let port = WorkloadRegistryEntry.Port(
       name: request.portName ?? request.protocol, servicePort: request.servicePort, port: request.port,
       appProtocol: known.rawValue)
-    var labels = request.labels.sorted { $0.key < $1.key }.map { WorkloadRegistryEntry.Label(key: $0.key, value: $0.value) }
-    if request.labels["app"] == nil { labels.append(WorkloadRegistryEntry.Label(key: "app", value: request.service)) }
-    if request.labels["version"] == nil { labels.append(WorkloadRegistryEntry.Label(key: "version", value: request.version)) }
-    guard (request.locality ?? "").utf8.count <= MembershipLimits.localityBytesMax else {
-      throw AdminFailure.invalid("a locality has at most \(MembershipLimits.localityBytesMax) bytes")
-    }
-    guard (request.otherPorts ?? [:]).count < RegistryLimits.portsMax else {
-      throw AdminFailure.invalid("a workload declares at most \(RegistryLimits.portsMax) ports; name fewer with --port")
-    }
+    let labels: [WorkloadRegistryEntry.Label] = Self.registryLabels(of: request)
+    try Self.checkSizes(of: request)
     self.init(
       name: try label("the workload's name", request.workloadName),
       namespace: try label("the namespace", request.namespace), service: try label("the service", request.service),
@@ -72,12 +55,7 @@ extension WorkloadRegistration {
       })
     try healthCheck.limitRights(to: peer)
     process = peer?.process
-    guard (request.allowedUsers ?? []).count <= AdminLimits.allowedUsersMax else {
-      throw AdminFailure.invalid("--allow-user names at most \(AdminLimits.allowedUsersMax) users")
-    }
-    if let peer { access.registrar = peer.user }
-    access.own = Set([request.user ?? request.hostCapture?.user ?? access.registrar] + (request.allowedUsers ?? []))
-    access.admitsAll = request.anyUser == true
+    try setAccess(by: request, from: peer)
     isGateway = XDSRole(labels: request.labels) == .envoyGateway
     outboundAddress = request.outboundAddress
     isWithdrawn = request.isWithdrawn == true
@@ -101,6 +79,47 @@ extension WorkloadRegistration {
       WorkloadRegistryEntry.Port(
         name: name, servicePort: nil, port: number, appProtocol: PortProtocol(portName: name, number: number).rawValue)
     }
+  }
+
+  private static func checkOptions(of request: WorkloadRequest) throws {
+    for forward in request.forwards ?? [] where forward.port == 0 || forward.target == 0 || forward.host.isEmpty {
+      throw AdminFailure.invalid("a forward needs a port, a host and the host's port")
+    }
+    // Only a previously accepted registration knows both its outbound port and its outbound address.
+    try request.checkTexts(isReturning: request.outboundPort != nil && request.outboundAddress != nil)
+    if request.port == 0, let option = request.optionThatNeedsPort {
+      throw AdminFailure.invalid("\(option) needs a port: say where the application listens, with --port")
+    }
+    if let choice = request.labels[ClientAddress.label], ClientAddress(rawValue: choice) == nil {
+      throw AdminFailure.invalid("--client-address is caller or local, not '\(choice)'")
+    }
+  }
+
+  private static func checkSizes(of request: WorkloadRequest) throws {
+    guard (request.locality ?? "").utf8.count <= MembershipLimits.localityBytesMax else {
+      throw AdminFailure.invalid("a locality has at most \(MembershipLimits.localityBytesMax) bytes")
+    }
+    guard (request.otherPorts ?? [:]).count < RegistryLimits.portsMax else {
+      throw AdminFailure.invalid("a workload declares at most \(RegistryLimits.portsMax) ports; name fewer with --port")
+    }
+  }
+
+  /// The request's labels in order, followed by `app` and `version` where it lacks them.
+  private static func registryLabels(of request: WorkloadRequest) -> [WorkloadRegistryEntry.Label] {
+    var labels = request.labels.sorted { $0.key < $1.key }.map { WorkloadRegistryEntry.Label(key: $0.key, value: $0.value) }
+    if request.labels["app"] == nil { labels.append(WorkloadRegistryEntry.Label(key: "app", value: request.service)) }
+    if request.labels["version"] == nil { labels.append(WorkloadRegistryEntry.Label(key: "version", value: request.version)) }
+    return labels
+  }
+
+  /// Notes who has registered the workload, and which users may act as it.
+  private mutating func setAccess(by request: WorkloadRequest, from peer: PeerCredentials?) throws {
+    guard (request.allowedUsers ?? []).count <= AdminLimits.allowedUsersMax else {
+      throw AdminFailure.invalid("--allow-user names at most \(AdminLimits.allowedUsersMax) users")
+    }
+    if let peer { access.registrar = peer.user }
+    access.own = Set([request.user ?? request.hostCapture?.user ?? access.registrar] + (request.allowedUsers ?? []))
+    access.admitsAll = request.anyUser == true
   }
 }
 

@@ -24,8 +24,23 @@ public struct Arguments: Sendable {
     scope = command.scope
     fileChoice = ClusterFileChoice(for: command, words: words)
     formats = command.formats
+    try read(words, for: command)
+    if operands == ["list"], Alias.listing.contains(where: { $0.name == command.name }) { operands = [] }
+    if let named = command.subcommand(in: operands) {
+      subcommand = named
+      scope = named.scope
+      operands[0] = named.words[0]
+    }
+    guard !flag("help") else { return }
+    if let word = operands.first, !command.takesOperands { throw Self.surplus(word, command) }
+    // Validate the output format now, before the command changes anything.
+    if let text = value("output"), !formats.isEmpty, !formats.contains(text) { _ = try format }
+  }
+
+  /// Sorts the words into flags, values, operands and what follows `--`.
+  private mutating func read(_ givenWords: [String], for command: Command) throws(UsageError) {
     let options = command.options + commonOptions
-    var words = words
+    var words = givenWords
     var index = 0
     while index < words.count {
       let word = words[index]
@@ -40,18 +55,10 @@ public struct Arguments: Sendable {
       }
       let (option, attached) = try Self.find(word, in: options, command: command.path)
       guard option.placeholder != nil else {
-        // Accept kubectl's forms with a value, such as `--dry-run=server` and `--wait=false`.
-        switch attached {
-        case nil, "true": flags.insert(option.name)
-        case "server" where option.name == "dry-run", "client" where option.name == "dry-run": flags.insert(option.name)
-        case "false": flags.remove(option.name)
-        case "none" where option.name == "dry-run": flags.remove(option.name)
-        case let rest? where !word.hasPrefix("--"):
-          // `-Aw` is `-A -w`.
-          flags.insert(option.name)
-          words.insert("-\(rest)", at: index)
-        default: throw UsageError("--\(option.name) takes no value")
-        }
+        let furtherFlags: String? = try setFlag(
+          option.name, attached: attached, isShort: !word.hasPrefix("--"))
+        // `-Aw` is `-A -w`.
+        if let furtherFlags { words.insert("-\(furtherFlags)", at: index) }
         continue
       }
       if let attached {
@@ -63,16 +70,23 @@ public struct Arguments: Sendable {
         throw UsageError("--\(option.name) needs a value: --\(option.name) \(option.placeholder ?? "VALUE")")
       }
     }
-    if operands == ["list"], Alias.listing.contains(where: { $0.name == command.name }) { operands = [] }
-    if let named = command.subcommand(in: operands) {
-      subcommand = named
-      scope = named.scope
-      operands[0] = named.words[0]
+  }
+
+  /// Sets or clears a flag. It accepts kubectl's forms with a value, such as `--dry-run=server` and `--wait=false`.
+  ///
+  /// - Returns: the letters that follow a short flag, which are further options.
+  private mutating func setFlag(_ name: String, attached: String?, isShort: Bool) throws(UsageError) -> String? {
+    switch attached {
+    case nil, "true": flags.insert(name)
+    case "server" where name == "dry-run", "client" where name == "dry-run": flags.insert(name)
+    case "false": flags.remove(name)
+    case "none" where name == "dry-run": flags.remove(name)
+    case let rest? where isShort:
+      flags.insert(name)
+      return rest
+    default: throw UsageError("--\(name) takes no value")
     }
-    guard !flag("help") else { return }
-    if let word = operands.first, !command.takesOperands { throw Self.surplus(word, command) }
-    // Validate the output format now, before the command changes anything.
-    if let text = value("output"), !formats.isEmpty, !formats.contains(text) { _ = try format }
+    return nil
   }
 
   /// Refuses options that belong to another subcommand. A command that has always accepted them only warns, for the sake of scripts.

@@ -15,7 +15,9 @@ final class DemoSession {
   private var members: [MemberInfo] = []
   /// The node that responded last. It is tried first, so that a hung node delays only one poll.
   private var client: AdminClient?
-  private var hasSetPort: Bool = false
+  /// Whether the Gateway has been seen at `plan.gatewayPort`. From then on, a move to any port but the files' is the user's
+  /// choice.
+  private var hasReachedDemoPort: Bool = false
   private var toldNotes: Set<String> = []
   private let began: ContinuousClock.Instant = .now
 
@@ -100,19 +102,24 @@ final class DemoSession {
     return answer?.roles ?? []
   }
 
-  /// Sets the page's port at the start, and again after the user applies the files, which specify a different port.
+  /// Moves the Gateway to the port on which the demo serves the page (`plan.gatewayPort`). It does so at the start, and again
+  /// whenever applying the files has put the Gateway back on the port that is written in them (`plan.writtenPort`).
   private func keepPort(_ client: AdminClient) {
     let plan = demo.plan
     let filesHaveOtherPort = plan.gatewayPort != plan.writtenPort
-    guard plan.startsNodes, !hasSetPort || filesHaveOtherPort, members.leader != nil,
-      let gateway = try? DemoGateway(asking: client), let port = gateway.port
-    else { return }
-    if port == plan.gatewayPort { hasSetPort = true }
-    // After the start, only the files' port is corrected. Any other port is the user's choice.
-    let needsMove = !hasSetPort || port == plan.writtenPort
-    guard needsMove, (try? gateway.move(to: plan.gatewayPort)) != nil else { return }
+    let mayNeedMove: Bool = !hasReachedDemoPort || filesHaveOtherPort
+    guard plan.startsNodes, mayNeedMove, members.leader != nil else { return }
+    guard let gateway = try? DemoGateway(asking: client), let currentPort = gateway.port else { return }
+    if currentPort == plan.gatewayPort { hasReachedDemoPort = true }
+    let isBackAtWrittenPort: Bool = currentPort == plan.writtenPort
+    guard !hasReachedDemoPort || isBackAtWrittenPort else { return }
+    let hasMoved: Bool = (try? gateway.move(to: plan.gatewayPort)) != nil
+    guard hasMoved else { return }
     if options.port == nil {
-      screen.note("moved the Gateway from port \(port) back to \(plan.gatewayPort), as in its files; --port \(port) keeps it")
+      screen.note(
+        "moved the Gateway from port \(currentPort) back to \(plan.gatewayPort), as in its files; "
+          + "--port \(currentPort) keeps it"
+      )
     }
   }
 

@@ -75,12 +75,7 @@ private struct ExposeCommand {
     guard arguments.operands.count >= 2, let service = arguments.operands.first else {
       throw UsageError("specify a service and its host name: mesh-node expose web shop.example")
     }
-    let served = Set(try arguments.operands.dropFirst().map { try ExposeOperands.host($0) }).sorted()
-    let redirected = Set(try arguments.allValues("redirect-from").map { try ExposeOperands.host($0) }).sorted()
-    let hasRedirectTarget = served.count == 1 && !redirected.contains(served[0]) && !served[0].hasPrefix("*")
-    guard redirected.isEmpty || hasRedirectTarget else {
-      throw UsageError("--redirect-from needs one other host name to redirect to, and no wildcard")
-    }
+    let (served, redirected) = try Self.hostNames(in: arguments)
     try CertificateOrders.validate(arguments)
     let options = try HostOptions(arguments)
     let path = try ExposeOperands.path(arguments)
@@ -119,13 +114,7 @@ private struct ExposeCommand {
       if variant.addresses.isEmpty, !exposedAlready.contains(where: { $0.host == host && !$0.isClosed }) {
         variant.addresses = ExposedHost.gatewayVIPs(in: ExposureCheck.addresses(of: host), among: objects)
       }
-      if redirected.contains(host) {
-        variant.service = served[0]
-        variant.kind = .redirect
-        variant.path = nil
-        variant.options = HostOptions()
-        variant.options.hsts = options.hsts
-      }
+      if redirected.contains(host) { variant = Self.redirect(variant, to: served[0]) }
       variants[host] = variant
     }
     self.exposure = exposure
@@ -133,6 +122,28 @@ private struct ExposeCommand {
     targetExists = target.exists
     issuer = newIssuer?.document
     attempts = arguments.flag("no-wait") ? [:] : try orders.attempts()
+  }
+
+  /// The host names that lead to the service, and those that only redirect. Each list is sorted and without repeats.
+  private static func hostNames(in arguments: Arguments) throws -> (served: [String], redirected: [String]) {
+    let served = Set(try arguments.operands.dropFirst().map { try ExposeOperands.host($0) }).sorted()
+    let redirected = Set(try arguments.allValues("redirect-from").map { try ExposeOperands.host($0) }).sorted()
+    let hasRedirectTarget = served.count == 1 && !redirected.contains(served[0]) && !served[0].hasPrefix("*")
+    guard redirected.isEmpty || hasRedirectTarget else {
+      throw UsageError("--redirect-from needs one other host name to redirect to, and no wildcard")
+    }
+    return (served, redirected)
+  }
+
+  /// The exposure with a redirect to `host` in place of its target. Of the options, only HSTS applies to a redirect.
+  private static func redirect(_ exposure: Exposure, to host: String) -> Exposure {
+    var variant: Exposure = exposure
+    variant.service = host
+    variant.kind = .redirect
+    variant.path = nil
+    variant.options = HostOptions()
+    variant.options.hsts = exposure.options.hsts
+    return variant
   }
 
   private static func common(_ ports: [UInt16]) throws(CommandFailure) -> UInt16? {

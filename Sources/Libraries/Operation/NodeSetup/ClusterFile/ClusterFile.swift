@@ -104,6 +104,15 @@ public struct ClusterFile: Sendable {
     var object = try ClusterFileObject(document, path: path, what: "the cluster file")
     cluster = try object.label("cluster")
     nodes = try object.list("nodes").map { node throws(ClusterFileError) in try Node(node, path: path) }
+    try readDomains(from: &object)
+    try readMembership(from: &object)
+    try readHostSettings(from: &object)
+    try readSections(from: &object)
+    try object.finish()
+    try checkNodes()
+  }
+
+  private mutating func readDomains(from object: inout ClusterFileObject) throws(ClusterFileError) {
     if let domain = try object.optionalString("trustDomain") { trustDomain = domain }
     do { try SPIFFEID.checkTrustDomain(trustDomain.utf8) } catch { throw object.problem("trustDomain", error.description) }
     if let name = try object.optionalString("domain") {
@@ -113,6 +122,9 @@ public struct ClusterFile: Sendable {
       }
       domain = name
     }
+  }
+
+  private mutating func readMembership(from object: inout ClusterFileObject) throws(ClusterFileError) {
     if let number = try object.optionalNumber("voters", in: 1...7) { voters = Int(number) }
     guard [1, 3, 5, 7].contains(voters) else {
       throw object.problem("voters", "use 1, 3, 5 or 7: an odd number keeps a quorum")
@@ -122,6 +134,10 @@ public struct ClusterFile: Sendable {
     guard forgetDeadNodesSeconds == 0 || periods.contains(forgetDeadNodesSeconds) else {
       throw object.problem("forgetDeadNodesSeconds", "use 0 for never, or at least \(periods.lowerBound): a restart takes time")
     }
+  }
+
+  /// Reads where a node keeps its files, and what it may reach, run and allow on its host.
+  private mutating func readHostSettings(from object: inout ClusterFileObject) throws(ClusterFileError) {
     if let text = try object.optionalString("dataDirectory") { dataDirectory = text }
     guard dataDirectory.contains("{node}") else {
       throw object.problem("dataDirectory", "must contain {node}, so that nodes on one machine do not share a directory")
@@ -143,13 +159,15 @@ public struct ClusterFile: Sendable {
     workloadUsers = try Self.grants(of: &object, path: path)
     if let flag = try object.optionalBool("callRecord") { callRecord = flag }
     if let flag = try object.optionalBool("joined") { hasJoined = flag }
+  }
+
+  /// Reads the nested objects that have a type of their own.
+  private mutating func readSections(from object: inout ClusterFileObject) throws(ClusterFileError) {
     if let node = try object.optionalObject("ports") { ports = try MeshPorts(node, path: path) }
     if let node = try object.optionalObject("certificates") { certificates = try CertificateLifetimes(node, path: path) }
     if let node = try object.optionalObject("kubernetesAPI") { kubernetesAPI = try KubernetesSettings(node, path: path) }
     if let node = try object.optionalObject("limits") { limits = try NodeLimits(node, path: path) }
     if let node = try object.optionalObject("configuration") { configuration = try ConfigurationPolicy(node, path: path) }
-    try object.finish()
-    try checkNodes()
   }
 
   private func checkNodes() throws(ClusterFileError) {

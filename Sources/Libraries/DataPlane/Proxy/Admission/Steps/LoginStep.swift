@@ -139,18 +139,25 @@ struct LoginStep {
     if let oidc = login.oidc, let claims { headers += oidc.headers(for: claims) }
     // Reject an ambiguous path before the request gets the user's tokens, which are meant for another route.
     if isAmbiguous { return .refused(.ambiguousPath) }
-    removeWhatOnlyLoginsSay(with: login.identityHeaders)
-    if let sessionClaims, !isGuest { pipeline.policies?.addClaimHeaders(ofLogin: sessionClaims, to: &exchange.head) }
-    if let apiKeys = login.apiKeys, apiKeys.removesKey { exchange.head.removeAPIKeys(in: apiKeys.places) }
-    for (name, value) in headers {
-      if let header = name.flatMap({ HeaderName($0) }) { _ = exchange.head.headers.set(header, Array(value.utf8)) }
-    }
+    writeIdentity(headers, sessionClaims: sessionClaims, of: login, isGuest: isGuest)
     // Prefer the claims of a verified JWT to the mere user or client name from a password or API key.
     if !isGuest, login.oidc != nil || pipeline.findings.claims == nil { pipeline.findings.claims = claims }
     progress.policy = login.policy
     progress.issuer = login.oidc?.issuer
     caches.count(.admitted, of: login)
     return .passed
+  }
+
+  /// Replaces what the client's headers say about its identity with what the login has found out.
+  @inline(__always) private func writeIdentity(
+    _ headers: [(name: String?, value: String)], sessionClaims: VerifiedClaims?, of login: Login, isGuest: Bool
+  ) {
+    removeWhatOnlyLoginsSay(with: login.identityHeaders)
+    if let sessionClaims, !isGuest { pipeline.policies?.addClaimHeaders(ofLogin: sessionClaims, to: &exchange.head) }
+    if let apiKeys = login.apiKeys, apiKeys.removesKey { exchange.head.removeAPIKeys(in: apiKeys.places) }
+    for (name, value) in headers {
+      if let header = name.flatMap({ HeaderName($0) }) { _ = exchange.head.headers.set(header, Array(value.utf8)) }
+    }
   }
 
   /// Removes the headers that only logins may set, even on open routes, which may lead to the same application.
