@@ -23,7 +23,6 @@ actor NodeRuntime {
   nonisolated let parts: NodeParts
   nonisolated let cluster: ClusterRuntime
   nonisolated let system: SocketActorSystem
-  nonisolated let access: ConnectedCluster
   nonisolated let proxy: ProxyRuntime
   nonisolated let snapshots: SnapshotPublisher
   nonisolated let features: ServedFeatures
@@ -54,6 +53,7 @@ actor NodeRuntime {
   nonisolated var log: NodeLog { parts.log }
   nonisolated var links: LinkNetwork { cluster.links }
   nonisolated var loop: EventLoop { links.loop }
+  nonisolated var access: ConnectedCluster { ConnectedCluster(cluster, system: system, clock: parts.clock) }
   nonisolated var configuration: ConfigurationClient { ConfigurationClient(cluster: cluster, system: system) }
   nonisolated var serving: RevisionPropagation { RevisionPropagation(cluster: cluster, system: system) }
   var isStopping: Bool { lifecycle.isStopping }
@@ -80,7 +80,6 @@ actor NodeRuntime {
       links = try parts.links(on: loop) { linkEventSink.yield($0) }
       cluster = try parts.cluster(over: links, seed: seeds.next())
       system = parts.actorSystem(of: cluster)
-      access = ConnectedCluster(cluster, system: system, clock: clock)
       let layout = try parts.proxyLayout()
       proxy = try parts.proxy(layout, seed: seeds.next())
       features = parts.features(layout.settings, localSites, for: proxy, cluster)
@@ -89,6 +88,7 @@ actor NodeRuntime {
     } catch { throw StartFailure(error, of: node) }
     for note in parts.storage.notes { log.warning(note) }
 
+    let access = ConnectedCluster(cluster, system: system, clock: clock)
     let allowlist = EgressAllowlist(cluster: cluster, snapshots: snapshots, served: features.confinement) {
       ClusterFile.addressesOfThisHost()
     }

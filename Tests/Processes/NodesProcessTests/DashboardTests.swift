@@ -109,7 +109,7 @@ extension ProcessTests {
       let service = ConfigSource(
         name: "test.yaml",
         text: "apiVersion: v1\nkind: Service\nmetadata: {name: reviews}\nspec: {ports: [{name: http, port: 9080}]}\n")
-      let start = try await ConfigurationChanges(node: node.services, client: nil).apply(
+      let start = try await node.services.configurationChanges(for: nil).apply(
         ApplyRequest(sources: [service], dryRun: false, wait: true, timeoutMilliseconds: 20_000, namespace: "default")
       ).revision
 
@@ -132,7 +132,7 @@ extension ProcessTests {
       #expect(back.body.contains(#""action":"deleted""#) && back.body.contains(#"["-","      weight: 50"]"#), "\(back.body)")
       #expect(try page.ask("POST", "rollback", body: #"{"to":\#(start),"revision":\#(revision(back))}"#).status == 200)
       #expect(node.cluster.view.control.objects.count == 1)
-      let authors = Set(ConfigurationReader(node: node.services).history().prefix(3).map(\.author))
+      let authors = Set(node.services.configurationReader.history().prefix(3).map(\.author))
       #expect(authors.count == 1 && authors.first?.hasSuffix(" at node n1") == true, "\(authors)")
       #expect(try page.ask("GET", "change?revision=\(revision(next))").body.contains("VirtualService default/reviews"))
       await cluster.stop()

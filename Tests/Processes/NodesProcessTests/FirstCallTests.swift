@@ -20,7 +20,7 @@ extension ProcessTests {
       let earlier = await first.identities.holdings
       let outbound = try await cluster.register("caller", on: first, port: port)
       try await eventually("n1 to know details") {
-        await ServiceDirectory(node: first.services).services().contains {
+        await first.services.serviceDirectory.services().contains {
           $0.name == "details" && $0.endpoints.contains { $0.health == "healthy" }
         }
       }

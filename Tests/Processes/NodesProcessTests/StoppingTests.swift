@@ -44,7 +44,7 @@ extension ProcessTests {
       _ = try await cluster.register("details", on: second, port: 9080)
       let outbound = try await cluster.register("caller", on: first, port: 9081)
       try await eventually("n1 to know details") {
-        await ServiceDirectory(node: first.services).services().contains {
+        await first.services.serviceDirectory.services().contains {
           $0.name == "details" && $0.endpoints.contains { $0.health == "healthy" }
         }
       }
