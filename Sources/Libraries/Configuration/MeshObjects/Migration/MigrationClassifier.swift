@@ -2,8 +2,7 @@ import SnapshotModel
 
 /// Classifies each document in a repository by how this mesh would treat it.
 ///
-/// The outcome `.notIstios` ("not Istio's") is for a document that Istio would not serve either, so that migrating loses
-/// nothing.
+/// The outcome `.notIstios` ("not Istio's") is for a document that Istio would not serve either.
 struct MigrationClassifier {
   private typealias Outcome = MigrationVerdict.Outcome
 
