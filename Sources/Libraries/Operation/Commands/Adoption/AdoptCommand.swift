@@ -20,9 +20,11 @@ extension Command {
       .flag("yes", "run the attach commands"),
       .value("name", "PROGRAM=NAME", "the name of this program's service and service account; repeatable"),
       .value("except", "PROGRAM", "skip this program; repeatable"),
-      .value("namespace", short: "n", "NAMESPACE", "the namespace of the workloads (default: default)"),
+      .value("namespace", short: "n", "NAMESPACE", "the namespace of the workloads (default: \(OptionDefault.namespace))"),
       .flag("fail-closed", "refuse the applications' connections while no node runs"),
-      .value("timeout", "TIME", "how long each application may take to become healthy and to serve (default: 2m)"),
+      .value(
+        "timeout", "TIME",
+        "how long each application may take to become healthy and to serve (default: \(RestartWatch.usualTimeout.asOption))"),
     ]
   ) { arguments in
     let wishes = try AdoptionOptions(arguments)
@@ -35,7 +37,7 @@ extension Command {
     let node = try ClusterFile.load(arguments).chosenNode(arguments)
     let surveyor = HostSurveyor(
       client: try AdminClient(arguments), nodeAddress: IPAddress(node.address) ?? .any,
-      namespace: arguments.value("namespace") ?? "default")
+      namespace: arguments.namespace)
     let survey = try surveyor.survey()
     var planner = AdoptionPlanner(survey, wishes, lookUp: IPAddress.siteAddresses)
     planner.probe = PortProbe(client: surveyor.client, survey: survey).exposures

@@ -99,13 +99,15 @@ public struct Arguments: Sendable {
     }
   }
 
+  var namespace: String { value("namespace") ?? OptionDefault.namespace }
+
   /// The namespace to which `-n` limits a list; nil: all of them.
   var namespaceFilter: String? { flag("all-namespaces") ? nil : value("namespace") }
 
   /// Reads `NAMESPACE/NAME`, or a name in the namespace of `-n`.
   func qualified(_ text: String) throws(UsageError) -> (namespace: String, name: String) {
     let parts = text.split(separator: "/").map(String.init)
-    guard parts.count == 2 else { return (value("namespace") ?? "default", text) }
+    guard parts.count == 2 else { return (namespace, text) }
     if let other = value("namespace"), other != parts[0] {
       throw UsageError("'\(text)' is not in the namespace \(other) of -n")
     }
@@ -175,7 +177,8 @@ public struct Arguments: Sendable {
   /// As in kubectl, `wide` is the table where a command has no further columns.
   public var format: OutputFormat {
     get throws(UsageError) {
-      guard let text = value("output"), text != "wide" else { return .table }
+      guard let text = value("output") else { return OptionDefault.output }
+      guard text != "wide" else { return .table }
       guard let format = OutputFormat(rawValue: text) else {
         throw UsageError("-o is \(alternatives(formats.isEmpty ? OutputFormat.names : formats)), not '\(text)'")
       }

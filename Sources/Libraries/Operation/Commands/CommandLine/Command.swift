@@ -157,7 +157,9 @@ let commonOptions: [CommandOption] = CommandOption.section(
   [
     .value("config", "FILE", "the cluster file (default: $MESH_CONFIG, cluster.json, /etc/mesh/cluster.json)"),
     .value("node", "NAME", "the node (default: $MESH_NODE, or this host's node)", values: Candidates(names: [.nodesOfFile])),
-    .value("output", short: "o", "FORMAT", "table, json or yaml (default: table)", values: .oneOf(OutputFormat.names)),
+    .value(
+      "output", short: "o", "FORMAT", "table, json or yaml (default: \(OptionDefault.output.rawValue))",
+      values: .oneOf(OutputFormat.names)),
     .flag("help", short: "h", "show this help"),
   ])
 

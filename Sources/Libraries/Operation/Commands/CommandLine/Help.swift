@@ -46,7 +46,7 @@ struct Help {
       let rows = options.filter { $0.section == section }.map { option in
         let help =
           switch option.name {
-          case "output": "\(alternatives(formats)) (default: table)"
+          case "output": "\(alternatives(formats)) (default: \(OptionDefault.output.rawValue))"
           case "node" where scope == .cluster:
             "the node to ask (default: $MESH_NODE, or this host's node; if that is down, another node on this host)"
           default: option.help

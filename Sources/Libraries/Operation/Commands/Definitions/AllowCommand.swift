@@ -40,9 +40,9 @@ extension Command {
       return port
     }
     let format = try arguments.format
-    let timeout = try arguments.duration("timeout") ?? .seconds(10)
+    let timeout = try arguments.duration("timeout") ?? OptionDefault.changeTimeout
     let request = AllowRequest(
-      callers: operands.dropLast(), target: target, namespace: arguments.value("namespace") ?? "default",
+      callers: operands.dropLast(), target: target, namespace: arguments.namespace,
       ports: ports,
       remove: arguments.flag("remove"), dryRun: arguments.flag("dry-run"), timeoutMilliseconds: Int(timeout.inMilliseconds))
     let answer = try AdminClient(arguments).call(AdminAPI.allow, request, timeout: timeout + .seconds(10))

@@ -32,10 +32,11 @@ extension Command {
       .flag("all-namespaces", short: "A", "all namespaces, which is the default"),
       .flag("live", "analyze the files together with the live configuration"),
       .value(
-        "failure-threshold", "LEVEL", "the lowest level that gives exit code 79: info, warning or error (default: error)",
+        "failure-threshold", "LEVEL",
+        "the lowest level that gives exit code 79: info, warning or error (default: \(OptionDefault.failureThreshold.rawValue))",
         values: .oneOf(["info", "warning", "error"])),
       .value(
-        "output-threshold", "LEVEL", "the lowest level that is shown (default: info)",
+        "output-threshold", "LEVEL", "the lowest level that is shown (default: \(OptionDefault.outputThreshold.rawValue))",
         values: .oneOf(["info", "warning", "error"])),
       .value("suppress", short: "S", "CODE=RESOURCE", "suppress a code for objects such as 'VirtualService ns.*'; repeatable"),
       .value("analyzer", "NAME", "run only this analyzer; repeatable"),
@@ -49,7 +50,7 @@ extension Command {
       try show(Analyzer.all.map { ["name": $0.name, "summary": $0.summary] }, as: arguments.format) { _ in table.lines }
       return .done
     }
-    let threshold = try level(arguments, "failure-threshold", .error)
+    let threshold = try level(arguments, "failure-threshold", OptionDefault.failureThreshold)
     if arguments.flag("summary") { return try MigrationAnalysis(arguments: arguments).run(failingFrom: threshold) }
     let analysis = try Analysis(arguments)
     let findings = analysis.findings
@@ -122,7 +123,7 @@ private struct Analysis {
     Command.warn(ofMissing: live?.missing ?? [])
     let analysis = ConfigurationAnalysis(
       live: live, stored: [ConfigSource(name: "live", text: live?.objects ?? "")], files: files,
-      in: arguments.value("namespace") ?? "default", now: Int64(time(nil)))
+      in: arguments.namespace, now: Int64(time(nil)))
     let ports = (live?.reachablePorts ?? []).map { port in
       Finding(
         severity: .warning, code: Finding.Code.reachablePort, object: "Pod \(port.namespace)/\(port.workload)",
@@ -136,7 +137,7 @@ private struct Analysis {
     }
     let found = analysis.findings(
       of: wanted, withKubernetes: arguments.flag("kubernetes"), besides: ports + (live?.sharedAccounts ?? []).map(\.finding))
-    let least = try Command.level(arguments, "output-threshold", .info)
+    let least = try Command.level(arguments, "output-threshold", OptionDefault.outputThreshold)
     let suppressed = try arguments.allValues("suppress").map(Suppression.init)
     findings = found.filter { finding in
       finding.severity >= least && !suppressed.contains { $0.covers(finding) }

@@ -104,7 +104,7 @@ extension Command {
       attached unit.
       """,
     examples: ["mesh-node workload withdraw reviews-v2"],
-    options: [.value("namespace", short: "n", "NAMESPACE", "its namespace (default: default)")]
+    options: [.value("namespace", short: "n", "NAMESPACE", "its namespace (default: \(OptionDefault.namespace))")]
   ) { arguments in
     guard arguments.operands.count == 1, let written = arguments.operands.first else {
       throw UsageError("specify one workload: mesh-node workload withdraw reviews-v2")

@@ -6,11 +6,13 @@ import NodeSetup
 import Primitives
 
 extension Command {
-  static let namespaceOption = CommandOption.value("namespace", short: "n", "NAMESPACE", "the namespace (default: default)")
+  static let namespaceOption = CommandOption.value(
+    "namespace", short: "n", "NAMESPACE", "the namespace (default: \(OptionDefault.namespace))")
   static let waitOption: CommandOption = .flag(
     "wait", "wait until every live node serves the change, and list those that do not")
   static let recursiveOption = CommandOption.flag("recursive", short: "R", "also read subfolders")
-  static let timeoutOption = CommandOption.value("timeout", "TIME", "give up after this time (default: 10s)")
+  static let timeoutOption = CommandOption.value(
+    "timeout", "TIME", "give up after this time (default: \(OptionDefault.changeTimeout.asOption))")
 
   static let apply = Command(
     "apply", .configure, scope: .cluster, mainOptions: "-f FILE|FOLDER|- ...",
@@ -38,12 +40,12 @@ extension Command {
       timeoutOption, namespaceOption,
     ] + trialOptions
   ) { arguments in
-    let timeout = try arguments.duration("timeout") ?? .seconds(10)
+    let timeout = try arguments.duration("timeout") ?? OptionDefault.changeTimeout
     let request = ApplyRequest(
       sources: try ConfigSources.read(arguments.allValues("filename"), isRecursive: arguments.flag("recursive")),
       dryRun: arguments.flag("dry-run"),
       strict: arguments.flag("strict"), wait: arguments.flag("wait"), timeoutMilliseconds: Int(timeout.inMilliseconds),
-      namespace: arguments.value("namespace") ?? "default", namespaceIsFixed: arguments.value("namespace") != nil)
+      namespace: arguments.namespace, namespaceIsFixed: arguments.value("namespace") != nil)
     if trialOptions.contains(where: { arguments.value($0.name) != nil || arguments.flag($0.name) }) {
       return try await TrialFollower.apply(request, arguments)
     }
@@ -67,7 +69,7 @@ extension Command {
       timeoutOption, namespaceOption,
     ]
   ) { arguments in
-    let timeout = try arguments.duration("timeout") ?? .seconds(10)
+    let timeout = try arguments.duration("timeout") ?? OptionDefault.changeTimeout
     let files = arguments.allValues("filename")
     let names =
       arguments.value("selector") != nil || arguments.flag("all")
@@ -75,7 +77,7 @@ extension Command {
     let request = DeleteRequest(
       objects: names,
       sources: files.isEmpty ? [] : try ConfigSources.read(files, isRecursive: arguments.flag("recursive")),
-      namespace: arguments.value("namespace") ?? "default", namespaceIsFixed: arguments.value("namespace") != nil,
+      namespace: arguments.namespace, namespaceIsFixed: arguments.value("namespace") != nil,
       dryRun: arguments.flag("dry-run"),
       ignoreNotFound: arguments.flag("ignore-not-found"), wait: arguments.flag("wait"),
       timeoutMilliseconds: Int(timeout.inMilliseconds))
@@ -92,7 +94,7 @@ extension Command {
     guard arguments.operands.count == 1 else { throw UsageError("specify one kind: mesh-node delete KIND -l LABELS") }
     try Hints.check(kinds: arguments.operands[0])
     let selector = try arguments.value("selector").map { text throws(UsageError) in try LabelQuery(text) }
-    let namespace = queryEscaped(arguments.value("namespace") ?? "default")
+    let namespace = queryEscaped(arguments.namespace)
     let query = "kind=\(queryEscaped(arguments.operands[0]))&namespace=\(namespace)&form=row"
     let objects = try AdminClient(arguments).objects(query).filter { selector?.matches($0.labels) ?? true }
     if objects.isEmpty && !arguments.flag("ignore-not-found") {

@@ -46,7 +46,7 @@ private struct DescribeCommand {
   }
 
   private func summarize(_ kind: String, _ name: String) throws {
-    let namespace = arguments.value("namespace") ?? "default"
+    let namespace = arguments.namespace
     let query = zip(["kind", "name", "namespace"], [kind, name, namespace]).map { "\($0)=\(queryEscaped($1))" }
     let answer = try AdminClient(arguments).call(AdminAPI.describe, query: query.joined(separator: "&"))
     try show(answer, as: arguments.format) { description in

@@ -21,7 +21,7 @@ extension Command {
     let query = try ObjectQuery(arguments)
     guard !query.names.isEmpty else { throw UsageError("specify what to edit: mesh-node edit KIND NAME") }
     let format = try arguments.format
-    let timeout = try arguments.duration("timeout") ?? .seconds(10)
+    let timeout = try arguments.duration("timeout") ?? OptionDefault.changeTimeout
     let client = try AdminClient(arguments)
     let objects = try query.objects(client)
     try query.checkAllThere(objects)
@@ -43,7 +43,7 @@ extension Command {
       let request = ApplyRequest(
         sources: [ConfigSource(name: ObjectDraft.name, text: draft.body)], dryRun: false, strict: arguments.flag("strict"),
         wait: arguments.flag("wait"), timeoutMilliseconds: Int(timeout.inMilliseconds),
-        namespace: arguments.value("namespace") ?? "default", namespaceIsFixed: false)
+        namespace: arguments.namespace, namespaceIsFixed: false)
       do {
         let report = try client.call(AdminAPI.apply, request, timeout: timeout + .seconds(5))
         editor.remove()

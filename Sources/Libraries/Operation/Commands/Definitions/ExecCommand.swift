@@ -17,7 +17,7 @@ extension Command {
     ],
     options: [
       .value("service-account", "NAME", "the service account in its identity (default: default)"),
-      .value("namespace", short: "n", "NAMESPACE", "its namespace (default: default)"),
+      .value("namespace", short: "n", "NAMESPACE", "its namespace (default: \(OptionDefault.namespace))"),
       .value("service", "NAME", "its name in metrics and logs (label app; default: exec)"),
       .value("label", "KEY=VALUE", "a further label; repeatable"),
       .value("user", "NAME", "run COMMAND as this user; needs root"),

@@ -29,7 +29,7 @@ extension Command {
       .value("gateway-address", "IP", "with --gateway: the address, if several gateways use the port"),
       .value("header", short: "H", "NAME=VALUE", "a request header, also in curl's form 'NAME: VALUE'; repeatable"),
       .value("token", "JWT", "a bearer token of the request, or @FILE to read it from"),
-      .value("namespace", short: "n", "NAMESPACE", "the namespace of the sender (default: default)"),
+      .value("namespace", short: "n", "NAMESPACE", "the namespace of the sender (default: \(OptionDefault.namespace))"),
       .flag("latest", "list recent failed requests with their ids, and the calls that the mesh has refused"),
     ]
   ) { arguments in
@@ -47,7 +47,7 @@ extension Command {
       throw UsageError("specify the sender: --from WORKLOAD, --as WHO, or --gateway PORT")
     }
     var request = ExplainRequest(
-      from: from?.name, gatewayPort: gateway, namespace: from?.namespace ?? arguments.value("namespace") ?? "default",
+      from: from?.name, gatewayPort: gateway, namespace: from?.namespace ?? arguments.namespace,
       method: arguments.operands.count == 2 ? arguments.operands[0] : "GET", url: last,
       headers: try arguments.allValues("header").map(header), caller: caller,
       token: try arguments.value("token").map(TokenArgument.bearer))

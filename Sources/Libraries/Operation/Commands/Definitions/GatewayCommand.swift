@@ -103,7 +103,7 @@ private struct GatewayCommand {
   /// The Gateway that `--for` names.
   private var servedKey: ObjectKey? {
     arguments.value("for").map {
-      ObjectKey(kind: .kubernetesGateway, namespace: arguments.value("namespace") ?? "default", name: $0)
+      ObjectKey(kind: .kubernetesGateway, namespace: arguments.namespace, name: $0)
     }
   }
 

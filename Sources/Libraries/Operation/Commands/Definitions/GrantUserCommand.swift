@@ -19,7 +19,7 @@ extension Command {
     options: [
       .value("service", "SERVICE", "a service for which the user may register workloads, or * for all; repeatable"),
       .value("service-account", "NAME", "a service account that the user may use, or * for all; repeatable (default: default)"),
-      .value("namespace", short: "n", "NAMESPACE", "their namespace (default: default)"),
+      .value("namespace", short: "n", "NAMESPACE", "their namespace (default: \(OptionDefault.namespace))"),
       .value("label", "KEY=VALUE", "a label that the user may set besides app and version; * allows any value; repeatable"),
       .value("port", "PORT", "allow a port below 1024, or one on which another user listens; repeatable"),
       .flag("capture", "allow run --capture and exec"),
@@ -70,7 +70,7 @@ extension WorkloadGrant {
     // The user of a container, or of systemd's DynamicUser=, may have a numeric id but no name.
     if uid_t(user) == nil { _ = try HostUser(user) }
     self.init(
-      user: user, namespace: arguments.value("namespace") ?? "default", accounts: accounts.isEmpty ? ["default"] : accounts,
+      user: user, namespace: arguments.namespace, accounts: accounts.isEmpty ? ["default"] : accounts,
       services: services)
     labels = try arguments.labels()
     ports = try arguments.allValues("port").map { text in

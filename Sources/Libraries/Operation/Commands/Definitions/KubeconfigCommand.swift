@@ -32,9 +32,11 @@ extension Command {
         examples: ["mesh-node cluster kubeconfig release shop"]),
     ],
     options: [
-      .value("file", short: "f", "FILE", "the file to write, or - for standard output (default: mesh.kubeconfig)"),
       .value(
-        "role", "ROLE", "admin, viewer, or canary for Services, routes and custom resources (default: admin)",
+        "file", short: "f", "FILE", "the file to write, or - for standard output (default: \(OptionDefault.kubeconfigFile))"),
+      .value(
+        "role", "ROLE",
+        "admin, viewer, or canary for Services, routes and custom resources (default: \(OptionDefault.kubeconfigRole))",
         values: .oneOf(["admin", "viewer", "canary"])),
       .value(
         "namespace", short: "n", "NAMESPACE",
@@ -46,7 +48,10 @@ extension Command {
       .flag("secrets", "also allow reading Secrets, in which Helm keeps its releases"),
       .value("user", "NAME", "the author of changes in the history (default: your name on this host)"),
       .flag("embed", "put a certificate and its key into the file"),
-      .value("lifetime", "TIME", "the lifetime of a certificate (default: 1h; 24h with --embed)"),
+      .value(
+        "lifetime", "TIME",
+        "the lifetime of a certificate (default: \(OptionDefault.kubeconfigLifetime.asOption); "
+          + "\(OptionDefault.embeddedLifetime.asOption) with --embed)"),
       .value("server", "URL", "where clients reach the API, such as a tunnel (default: this node)"),
       .flag("credential", "print a new certificate as an ExecCredential; clients call this"),
       .value("id", "ID", "with --credential: the id of the recorded kubeconfig"),
@@ -65,7 +70,7 @@ extension Command {
     } else if arguments.value("file") == "-" {
       Terminal.write(try Kubeconfig(arguments, client).text())
     } else {
-      let path = arguments.value("file") ?? "mesh.kubeconfig"
+      let path = arguments.value("file") ?? OptionDefault.kubeconfigFile
       try Kubeconfig.checkReplaceable(path)
       try Kubeconfig(arguments, client).write(to: path, format: format)
     }
@@ -113,7 +118,7 @@ private struct Kubeconfig {
   init(_ arguments: Arguments, _ client: AdminClient) throws {
     self.arguments = arguments
     node = client.node
-    let role = arguments.value("role") ?? "admin"
+    let role = arguments.value("role") ?? OptionDefault.kubeconfigRole
     guard Server.code.kubeconfigRoles.contains(role) else {
       throw UsageError(
         "--role is one of \(Server.code.kubeconfigRoles.joined(separator: ", ")), not '\(Terminal.clean(role))'")
@@ -126,7 +131,8 @@ private struct Kubeconfig {
     }
     // A team's certificate is always embedded: teams cannot use the admin socket, where other kubeconfigs fetch theirs.
     isEmbedded = arguments.flag("embed") || !namespaces.isEmpty
-    let lifetime = try arguments.duration("lifetime") ?? .seconds(isEmbedded ? 24 * 3600 : 3600)
+    let usualLifetime = isEmbedded ? OptionDefault.embeddedLifetime : OptionDefault.kubeconfigLifetime
+    let lifetime = try arguments.duration("lifetime") ?? usualLifetime
     var request = KubernetesAccessRequest(
       publicKey: Base64.encode(key.publicKey.der), user: arguments.value("user"), role: role,
       readsSecrets: arguments.flag("secrets"),

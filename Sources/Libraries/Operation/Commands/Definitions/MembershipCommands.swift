@@ -34,8 +34,8 @@ extension Command {
         examples: ["mesh-node token revoke ID"]),
     ],
     options: [
-      .value("ttl", "TIME", "how long the token is valid (default: 1h, at most 30d)"),
-      .value("uses", "N", "how many nodes may use it (default: 1, at most 1000)"),
+      .value("ttl", "TIME", "how long the token is valid (default: \(OptionDefault.tokenLifetime.asOption), at most 30d)"),
+      .value("uses", "N", "how many nodes may use it (default: \(OptionDefault.tokenUses), at most 1000)"),
       .flag("worker", "admit worker nodes instead of control nodes"),
       .value("allow", "NAMESPACE[/ACCOUNT]", "with --worker: the workloads that they may run; repeatable"),
     ]
@@ -51,8 +51,9 @@ extension Command {
         throw UsageError("--worker and --allow go together: token create --worker --allow NAMESPACE[/ACCOUNT]")
       }
       let request = TokenRequest(
-        ttlSeconds: UInt64(max(0, try arguments.duration("ttl")?.inSeconds ?? 3600)),
-        uses: UInt32(try arguments.number("uses", in: 1...1000) ?? 1), allow: allow.isEmpty ? nil : allow, node: workerName)
+        ttlSeconds: UInt64(max(0, (try arguments.duration("ttl") ?? OptionDefault.tokenLifetime).inSeconds)),
+        uses: UInt32(try arguments.number("uses", in: 1...1000) ?? OptionDefault.tokenUses), allow: allow.isEmpty ? nil : allow,
+        node: workerName)
       // Worker tokens use a separate endpoint, since an older node would ignore the grant and issue a control node's token.
       let route = allow.isEmpty ? AdminAPI.createToken : AdminAPI.createWorkerToken
       let reply = try client.call(route, request, timeout: .seconds(30))

@@ -12,7 +12,7 @@ struct MigrationAnalysis {
   func run(failingFrom threshold: Finding.Severity) throws -> ExitStatus {
     let ports = MeshPorts()
     let verdict = Server.code.migrationVerdict(
-      of: try sources(), namespace: arguments.value("namespace") ?? "default", adopting: arguments.allValues("adopt"),
+      of: try sources(), namespace: arguments.namespace, adopting: arguments.allValues("adopt"),
       nodePorts: NodePorts(
         mesh: ports.mesh, link: ports.link, metrics: ports.metrics, health: ports.health, outboundFirst: ports.outboundFirst))
     try show(verdict, as: arguments.format) { MigrationSummary(verdict: $0).lines }

@@ -116,7 +116,7 @@ extension Command {
     guard arguments.operands.count == 1, let revision = parseDecimal(arguments.operands[0].utf8) else {
       throw UsageError("specify the revision: mesh-node rollback REVISION; see mesh-node history")
     }
-    let timeout = try arguments.duration("timeout") ?? .seconds(10)
+    let timeout = try arguments.duration("timeout") ?? OptionDefault.changeTimeout
     let request = RollbackRequest(
       revision: revision, dryRun: arguments.flag("dry-run"), wait: arguments.flag("wait"),
       timeoutMilliseconds: Int(timeout.inMilliseconds))

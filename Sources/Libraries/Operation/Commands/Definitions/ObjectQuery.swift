@@ -50,14 +50,14 @@ struct ObjectQuery {
     }
     try Hints.check(kinds: kind ?? "")
     showsLabels = arguments.flag("show-labels")
-    guard let format = Format(rawValue: arguments.value("output") ?? "table") else {
+    guard let format = Format(rawValue: arguments.value("output") ?? OptionDefault.output.rawValue) else {
       throw UsageError("-o is table, wide, name, json or yaml, not '\(arguments.value("output") ?? "")'")
     }
     self.format = format
     selector = try arguments.value("selector").map { text throws(UsageError) in try LabelQuery(text) }
     let kinds = Set((kind ?? "").split(separator: ",").map { ObjectKind(named: String($0)) })
     onlyKind = kinds.count == 1 ? kinds.first ?? nil : nil
-    let namespace = arguments.flag("all-namespaces") ? nil : arguments.value("namespace") ?? "default"
+    let namespace = arguments.flag("all-namespaces") ? nil : arguments.namespace
     place = namespace.map { "namespace \($0)" } ?? Self.anywhere
     let consistent = arguments.flag("consistent") ? "true" : nil
     let name = names.count == 1 ? names[0].name : nil

@@ -66,7 +66,7 @@ extension Command {
     let paths = arguments.allValues("filename")
     guard !paths.isEmpty else { throw UsageError("specify the policies: mesh-node policy check -f FILE") }
     let request = PolicyCheckRequest(
-      sources: try ConfigSources.read(paths), namespace: arguments.value("namespace") ?? "default")
+      sources: try ConfigSources.read(paths), namespace: arguments.namespace)
     let answer = try AdminClient(arguments).call(AdminAPI.checkPolicies, request)
     try show(answer, as: arguments.format, table: lines)
     warn(of: answer.nodes, answer.sharedAccounts ?? [])

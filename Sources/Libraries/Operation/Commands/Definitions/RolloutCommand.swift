@@ -41,7 +41,7 @@ extension Command {
         examples: ["mesh-node rollout undo reviews"], options: ["namespace", "to", "force"]),
     ],
     options: [
-      .value("namespace", short: "n", "NAMESPACE", "the namespace of the service (default: default)"),
+      .value("namespace", short: "n", "NAMESPACE", "the namespace of the service (default: \(OptionDefault.namespace))"),
       .flag("all-namespaces", short: "A", "list the releases of all namespaces"),
       .flag("wait", "show the progress until the release ends"),
       .value("timeout", "TIME", "stop waiting after this time, with exit code 1; the release continues"),
@@ -100,7 +100,7 @@ private struct RolloutCommand {
     self.arguments = arguments
     format = try arguments.format
     timeout = try arguments.duration("timeout") ?? .zero
-    namespace = arguments.value("namespace") ?? "default"
+    namespace = arguments.namespace
     guard (try? DNSLabel(namespace)) != nil else {
       throw UsageError("'\(namespace.prefix(80))' is not the name of a namespace")
     }

@@ -13,12 +13,12 @@ extension Command {
       "workload",
       [
         .value("service", "SERVICE", "the service that it belongs to (label app)"),
-        .value("version", "NAME", "its version, which subsets select (label version; default: v1)"),
-        .value("namespace", short: "n", "NAMESPACE", "its namespace (default: default)"),
+        .value("version", "NAME", "its version, which subsets select (label version; default: \(OptionDefault.version))"),
+        .value("namespace", short: "n", "NAMESPACE", "its namespace (default: \(OptionDefault.namespace))"),
         .value("service-account", "NAME", "the service account in its identity (default: default)"),
         .value("name", "NAME", "the name of the workload (default: SERVICE-VERSION)"),
         .value("label", "KEY=VALUE", "a further label; repeatable"),
-        .value("weight", "N", "its share of the traffic, relative to other workloads (default: 1)"),
+        .value("weight", "N", "its share of the traffic, relative to other workloads (default: \(OptionDefault.weight))"),
         .value("group", "NAME", "take the defaults for labels, service account and probe from this WorkloadGroup"),
         .value("metrics", "PORT/PATH", "where the application serves Prometheus metrics, which the node adds to its own"),
       ]),
@@ -30,7 +30,7 @@ extension Command {
         .value("service-port", "PORT", "the port that clients call, if it differs from the first --port"),
         .value("port-name", "NAME", "the name of the port (default: the protocol)"),
         .value(
-          "protocol", "NAME", "http, http2, grpc, tcp, or auto to detect it (default: http)",
+          "protocol", "NAME", "http, http2, grpc, tcp, or auto to detect it (default: \(OptionDefault.portProtocol))",
           values: .oneOf(["http", "http2", "grpc", "tcp", "auto"])),
         .value(
           "client-address", "WHOSE",
@@ -61,7 +61,9 @@ extension Command {
       "process and users",
       [
         .value("user", "NAME", "run COMMAND as this user; needs root (default: the current user)"),
-        .value("stop-timeout", "TIME", "how long COMMAND may take to end after SIGTERM (default: 10s)"),
+        .value(
+          "stop-timeout", "TIME",
+          "how long COMMAND may take to end after SIGTERM (default: \(OptionDefault.stopTimeout.asOption))"),
         .value("allow-user", "NAME", "in a hardened cluster, also let this user make calls as the workload; repeatable"),
         .flag("any-user", "in a hardened cluster, let every user of the host make calls as the workload"),
       ]),
@@ -134,7 +136,7 @@ extension Command {
     if mode != nil, !command.isEmpty { bypassNameDaemons() }
     let supervisor = WorkloadSupervisor(
       client: client, request: request, command: command, user: user,
-      stopTimeout: try arguments.duration("stop-timeout") ?? .seconds(10),
+      stopTimeout: try arguments.duration("stop-timeout") ?? OptionDefault.stopTimeout,
       workloadSocket: file.workloadSocketPath(of: node), network: network)
     supervisor.isGranted = file.workloadUsers.contains { $0.isFor(geteuid(), named: HostUser.current) }
     supervisor.xds = xds.map { XDSLauncher($0, client: client, user: user) }
@@ -181,10 +183,10 @@ extension WorkloadRequest {
     let first = ports.first ?? (name: nil, number: 0)
     if ports.isEmpty, arguments.value("xds") != nil { throw UsageError("--xds needs the application's port: --port PORT") }
     self.init(
-      service: service, version: arguments.value("version") ?? "v1", port: first.number,
-      namespace: arguments.value("namespace") ?? "default",
+      service: service, version: arguments.value("version") ?? OptionDefault.version, port: first.number,
+      namespace: arguments.namespace,
       protocol: arguments.value("protocol")
-        ?? first.name.map { PortProtocol(portName: $0, number: first.number).rawValue } ?? "http")
+        ?? first.name.map { PortProtocol(portName: $0, number: first.number).rawValue } ?? OptionDefault.portProtocol)
     servicePort = try arguments.port("service-port")
     portName = arguments.value("port-name") ?? first.name
     if ports.count > 1 { otherPorts = try otherPorts(ports.dropFirst()) }
@@ -210,7 +212,7 @@ extension WorkloadRequest {
     healthTimeoutSeconds = try arguments.duration("health-timeout")?.inSeconds
     healthSuccesses = try arguments.number("health-successes", in: 1...1000).map { Int($0) }
     healthFailures = try arguments.number("health-failures", in: 1...1000).map { Int($0) }
-    weight = UInt32(try arguments.number("weight", in: 1...10_000) ?? 1)
+    weight = UInt32(try arguments.number("weight", in: 1...10_000) ?? OptionDefault.weight)
     forwards = try arguments.allValues("forward").map(Self.forward)
     if arguments.flag("legacy-http") { labels[LegacyHTTP.label] = "true" }
     labels.merge(try arguments.labels()) { $1 }

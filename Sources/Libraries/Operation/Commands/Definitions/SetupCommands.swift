@@ -13,7 +13,7 @@ extension Command {
     .value("second-address", "ADDRESS", "on a dual-stack host, its address of the other IP family"),
     .value("locality", "REGION/ZONE", "the region and zone of this host"),
     .flag("gateway", "run an ingress gateway on this node"),
-    .value("timeout", "TIME", "how long to wait for the node to be ready (default: 30s)"),
+    .value("timeout", "TIME", "how long to wait for the node to be ready (default: \(OptionDefault.readyTimeout.asOption))"),
   ]
 
   static let bootstrap = Command(

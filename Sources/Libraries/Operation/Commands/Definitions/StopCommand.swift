@@ -18,7 +18,9 @@ extension Command {
       the cluster, use mesh-node node leave.
       """,
     examples: ["sudo mesh-node stop"],
-    options: [.value("timeout", "TIME", "how long to wait for the node to end (default: 2m)")]
+    options: [
+      .value("timeout", "TIME", "how long to wait for the node to end (default: \(CommandLineLimits.stopTimeout.asOption))")
+    ]
   ) { arguments in try await StopCommand(arguments).run() }
 }
 

@@ -17,8 +17,10 @@ extension Command {
       .flag("tour", "check routing, fault injection and failover step by step, then end"),
       .flag("sites", "run Bookinfo over two sites instead, with their files in sites/"),
       .value("port", "PORT", "the port of the product page (default: that of Bookinfo's files, 8080)"),
-      .value("rate", "N", "page views a second (default: 5)"),
-      .value("restart-after", "TIME", "start killed processes again after this time (default: 10s)"),
+      .value("rate", "N", "page views a second (default: \(OptionDefault.demoRate))"),
+      .value(
+        "restart-after", "TIME", "start killed processes again after this time (default: \(OptionDefault.demoRestart.asOption))"
+      ),
       .flag("capture", "give the applications networks of their own instead of http_proxy: run --capture private"),
       .flag("fresh", "delete the data of the demo's nodes first; refused while one of them runs"),
     ], formats: []
@@ -49,8 +51,8 @@ struct DemoOptions {
       throw UsageError("--bookinfo leaves the running nodes and their data alone, so it does not go with --\(other)")
     }
     port = try arguments.port("port")
-    rate = Double(try arguments.number("rate", in: 1...1000) ?? 5)
-    restartAfter = try arguments.duration("restart-after") ?? .seconds(10)
+    rate = Double(try arguments.number("rate", in: 1...1000) ?? OptionDefault.demoRate)
+    restartAfter = try arguments.duration("restart-after") ?? OptionDefault.demoRestart
     capturesCalls = arguments.flag("capture")
     isFresh = arguments.flag("fresh")
     programs = try DemoPrograms()

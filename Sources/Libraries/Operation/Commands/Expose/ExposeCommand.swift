@@ -35,7 +35,10 @@ extension Command {
         "address", "IP", "an address for the Gateway (default: the gateway VIP to which a new host name resolves); repeatable"),
       .flag("dry-run", "only print the objects"),
       .flag("no-wait", "write the objects, and neither wait for the certificates nor retry a failed order"),
-      .value("timeout", "TIME", "stop waiting after this time (default: 3m); the order continues"), namespaceOption,
+      .value(
+        "timeout", "TIME",
+        "stop waiting after this time (default: \(OptionDefault.certificateTimeout.asOption)); the order continues"),
+      namespaceOption,
     ] + CertificateOrders.options + HostOptions.commandOptions
   ) { arguments in
     if arguments.flag("list") || arguments.operands == ["list"] { return try ExposedHostsCommand(arguments: arguments).list() }
@@ -79,7 +82,7 @@ private struct ExposeCommand {
     try CertificateOrders.validate(arguments)
     let options = try HostOptions(arguments)
     let path = try ExposeOperands.path(arguments)
-    let namespace = arguments.value("namespace") ?? "default"
+    let namespace = arguments.namespace
     let givenPorts = (plain: try arguments.port("http-port"), secure: try arguments.port("https-port"))
     self.arguments = arguments
     format = try arguments.format
@@ -154,7 +157,7 @@ private struct ExposeCommand {
   }
 
   func run() async throws -> ExitStatus {
-    let deadline = ContinuousClock.now + (try arguments.duration("timeout") ?? .seconds(180))
+    let deadline = ContinuousClock.now + (try arguments.duration("timeout") ?? OptionDefault.certificateTimeout)
     let first = try plan()
     var answer = Answer(objects: first.text, warnings: first.remarks)
     if format == .table { Terminal.line(answer.objects) }

@@ -45,7 +45,7 @@ struct ExposedHostsCommand {
     let path = try ExposeOperands.path(arguments)
     guard path != nil || arguments.value("path") == nil else { throw UsageError("--path / covers all paths; leave it out") }
     let client = try AdminClient(arguments)
-    let namespace = arguments.value("namespace") ?? "default"
+    let namespace = arguments.namespace
     let isDryRun = arguments.flag("dry-run")
     let writer = ExposureWriter(client: client, namespace: namespace)
     var remarks: [String] = []

@@ -19,7 +19,10 @@ extension Command {
       .value("run", "COMMAND", "a line of the shell to run after the files have changed"),
       .flag("once", "end when the files are up to date, as for cron"),
       .flag("install", "end when the files are up to date, and enable a systemd service that keeps them so"),
-      .value("timeout", "TIME", "how long to wait for the first certificate, and for each --run (default: 3m)"),
+      .value(
+        "timeout", "TIME",
+        "how long to wait for the first certificate, and for each --run (default: \(OptionDefault.certificateTimeout.asOption))"
+      ),
       namespaceOption,
     ] + CertificateOrders.options, formats: []
   ) { arguments in try await KeepCertificateCommand(arguments).run() }
@@ -53,11 +56,11 @@ private struct KeepCertificateCommand {
       hosts.count == 1 ? "" : "-\(String(FNV1a.hash(hosts.sorted().joined(separator: " ").utf8) >> 40, radix: 16))"
     name = "\(Exposure.name(of: hosts[0]))\(hashSuffix).files"
     orders = CertificateOrders(
-      arguments: arguments, client: try AdminClient(arguments), namespace: arguments.value("namespace") ?? "default",
+      arguments: arguments, client: try AdminClient(arguments), namespace: arguments.namespace,
       names: [name])
     self.arguments = arguments
     directory = written
-    timeout = try arguments.duration("timeout") ?? .seconds(180)
+    timeout = try arguments.duration("timeout") ?? OptionDefault.certificateTimeout
   }
 
   func run() async throws -> ExitStatus {

@@ -22,7 +22,9 @@ extension Command {
     ],
     options: [
       .flag("force", "begin although other workloads run, or the mesh loses its quorum"),
-      .value("timeout", "TIME", "how long the node and the units may take to become healthy (default: 5m)"),
+      .value(
+        "timeout", "TIME",
+        "how long the node and the units may take to become healthy (default: \(OptionDefault.maintenanceTimeout.asOption))"),
     ]
   ) { arguments in
     guard arguments.operands == ["begin"] || arguments.operands == ["end"] else {
@@ -36,7 +38,7 @@ extension Command {
     }
     let format = try arguments.format
     let maintenance = Maintenance(
-      client: try AdminClient(arguments), timeout: try arguments.duration("timeout") ?? .seconds(300))
+      client: try AdminClient(arguments), timeout: try arguments.duration("timeout") ?? OptionDefault.maintenanceTimeout)
     let message =
       try await arguments.operands == ["end"] ? maintenance.end() : maintenance.begin(isForced: arguments.flag("force"))
     try show(["node": maintenance.client.node, "message": message], as: format)

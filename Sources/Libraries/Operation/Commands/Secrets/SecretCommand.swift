@@ -38,7 +38,7 @@ extension Command {
         "from-file", "[KEY=]PATH", "a file, or every file of a folder; KEY defaults to the file's name; repeatable",
         values: .files),
       .value("from-literal", "KEY=VALUE", "a literal value; repeatable"),
-      .value("type", "TYPE", "the type of a generic Secret (default: Opaque)"),
+      .value("type", "TYPE", "the type of a generic Secret (default: \(OptionDefault.secretType))"),
       namespaceOption,
       .flag("replace", "replace the Secret if it exists, for example to renew a certificate"),
       .flag("dry-run", "validate the Secret without storing it"),
@@ -51,8 +51,8 @@ extension Command {
       throw UsageError("expected secret create tls NAME or secret create generic NAME; to list Secrets: mesh-node get secrets")
     }
     let name = arguments.operands[2]
-    let namespace = arguments.value("namespace") ?? "default"
-    let timeout = try arguments.duration("timeout") ?? .seconds(10)
+    let namespace = arguments.namespace
+    let timeout = try arguments.duration("timeout") ?? OptionDefault.changeTimeout
     let values = arguments.operands[1] == "tls" ? try SecretValues(tls: arguments) : try SecretValues(generic: arguments)
     let client = try AdminClient(arguments)
     let query = "kind=secret&namespace=\(queryEscaped(namespace))&name=\(queryEscaped(name))&form=row"

@@ -38,7 +38,7 @@ struct SecretValues {
   }
 
   init(generic arguments: Arguments) throws {
-    type = arguments.value("type") ?? "Opaque"
+    type = arguments.value("type") ?? OptionDefault.secretType
     let literals = arguments.allValues("from-literal")
     // Hide the values, since any user of the host can read a process's command line.
     for literal in literals { cl_hide_argument(literal) }

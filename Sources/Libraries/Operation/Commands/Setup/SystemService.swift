@@ -29,7 +29,7 @@ struct SystemService {
   }
 
   init(_ arguments: Arguments) throws {
-    timeout = try arguments.duration("timeout") ?? .seconds(30)
+    timeout = try arguments.duration("timeout") ?? OptionDefault.readyTimeout
     guard (arguments.value("config") ?? InstalledNode.clusterFile) == InstalledNode.clusterFile else {
       throw UsageError("the service reads \(InstalledNode.clusterFile); leave out --config")
     }

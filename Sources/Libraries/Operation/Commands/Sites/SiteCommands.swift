@@ -40,7 +40,7 @@ extension Command {
         examples: ["mesh-node site domain east.example"]),
     ],
     options: [
-      .value("ttl", "TIME", "how long the token is valid (default: 1h, at most 30d)"),
+      .value("ttl", "TIME", "how long the token is valid (default: \(OptionDefault.tokenLifetime.asOption), at most 30d)"),
       .flag("guest", "invite a single host, which may make only the calls that an ALLOW policy permits"),
       .value(
         "may-export", "NAMESPACE/SERVICE", "with --guest: a service of the guest that this site may call; repeatable"),
@@ -75,7 +75,7 @@ extension Command {
   private static func invite(_ name: String, _ arguments: Arguments) throws -> ExitStatus {
     let isGuest: Bool = arguments.flag("guest")
     let request = SiteInvitation(
-      name: name, ttlSeconds: UInt64(max(0, try arguments.duration("ttl")?.inSeconds ?? 3600)),
+      name: name, ttlSeconds: UInt64(max(0, (try arguments.duration("ttl") ?? OptionDefault.tokenLifetime).inSeconds)),
       guestExports: isGuest ? arguments.allValues("may-export") : nil)
     let reply = try AdminClient(arguments).call(AdminAPI.inviteSite, request, timeout: .seconds(60))
     let place = isGuest ? "the guest's host" : "a node of \(name)"
