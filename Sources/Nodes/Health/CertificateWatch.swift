@@ -94,10 +94,6 @@ actor CertificateWatch: NodeComponent {
     let ends = await certificates().map {
       (["\($0.kind)", $0.name, hexString($0.certificate.serial)], Double($0.certificate.notAfter))
     }
-    return [
-      .gauge(
-        "mesh_certificate_expiry_timestamp_seconds", "When a certificate that this node shows or trusts ends, in Unix time.",
-        ["kind", "name", "serial"], ends)
-    ]
+    return [MetricFamily(\.meshCertificateExpiryTimestampSeconds, ends)]
   }
 }

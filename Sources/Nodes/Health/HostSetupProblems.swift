@@ -35,7 +35,7 @@ struct HostSetupProblems: NodeComponent {
   func metrics() async -> [MetricFamily] {
     let free = await disk.value?.availableBytes
     let series: [([String], Double)] = free.map { [([], Double($0))] } ?? []
-    return [.gauge("mesh_disk_available_bytes", "Bytes that the data directory can still take.", [], series)]
+    return [MetricFamily(\.meshDiskAvailableBytes, series)]
   }
 
   /// Warns of a disk that is nearly full. Nil once a write has failed, since the storage then reports its own fault.

@@ -3,7 +3,6 @@ import Transport
 
 /// The remote calls that this node's actors have answered.
 enum ActorMetrics {
-  private static let labels: [String] = ["actor", "function", "result"]
   private static let scale = HistogramScale(shownBounds: ServedCalls.bucketBounds, unitsPerShown: 1_000_000)
 
   static func families(of rows: [ServedCalls]) -> [MetricFamily] {
@@ -11,12 +10,9 @@ enum ActorMetrics {
       rows.map { MetricSeries(labelValues: [$0.actor, $0.function, $0.result], value: value($0)) }
     }
     return [
+      MetricFamily(\.meshActorCallsTotal, series: series { .number(Double($0.count)) }),
       MetricFamily(
-        name: "mesh_actor_calls_total", help: "Calls of other nodes that this node's actors have answered.", kind: .counter,
-        labelNames: labels, series: series { .number(Double($0.count)) }),
-      MetricFamily(
-        name: "mesh_actor_call_duration_seconds", help: "Time from the arrival of such a call to its reply.", kind: .histogram,
-        labelNames: labels, scale: scale,
+        \.meshActorCallDurationSeconds, scale: scale,
         series: series { .histogram(counts: $0.buckets, sum: UInt64($0.seconds * Double(scale.unitsPerShown))) }),
     ]
   }

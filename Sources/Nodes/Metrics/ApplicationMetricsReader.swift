@@ -57,8 +57,7 @@ final class ApplicationMetricsReader: Sendable {
       families: ApplicationFamily.merged(results.compactMap { try? $0.result.get() }),
       states: [
         MetricFamily(
-          name: "mesh_application_metrics_up", help: "1 where an application's metrics are on this page.", kind: .gauge,
-          labelNames: Self.identity(of: pages[0]).map(\.name),
+          \.meshApplicationMetricsUp,
           series: results.map { page, result in
             MetricSeries(labelValues: Self.identity(of: page).map(\.value), value: .number(result.failure == nil ? 1 : 0))
           })
@@ -92,10 +91,8 @@ final class ApplicationMetricsReader: Sendable {
 
   /// The labels that identify an application, as Prometheus would label a pod in Kubernetes.
   private static func identity(of page: ScrapeTarget) -> [ApplicationFamily.Label] {
-    [
-      ApplicationFamily.Label("app", page.app), ApplicationFamily.Label("namespace", page.workload.namespace.string),
-      ApplicationFamily.Label("pod", page.workload.name.string), ApplicationFamily.Label("version", page.version),
-    ]
+    let values = [page.app, page.workload.namespace.string, page.workload.name.string, page.version]
+    return zip(Metric.catalogue.meshApplicationMetricsUp.labelNames, values).map { ApplicationFamily.Label($0, $1) }
   }
 
   /// Logs the scrape failures that have changed since the last call.

@@ -1,5 +1,4 @@
 import AdminProtocol
-import FeatureSupport
 import Primitives
 import Problems
 import Telemetry
@@ -32,9 +31,5 @@ struct ProblemsGauge {
 
   var series: [([String], Double)] { counts.sorted { $0.key.lexicographicallyPrecedes($1.key) }.map { ($0.key, $0.value) } }
 
-  var family: MetricFamily {
-    .gauge(
-      "mesh_problems", "Problems that top shows. Each is counted on the node that reports it.",
-      ["code", "level", "service", "node"], series)
-  }
+  var family: MetricFamily { MetricFamily(\.meshProblems, series) }
 }

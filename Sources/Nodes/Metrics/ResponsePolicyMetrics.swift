@@ -1,5 +1,4 @@
 import Cluster
-import FeatureSupport
 import MeshActors
 import Telemetry
 
@@ -14,11 +13,8 @@ enum ResponsePolicyMetrics {
       ([$0.name], $0.isInstalled ? 1 : 0)
     }
     return [
-      MetricFamily.gauge(
-        "mesh_response_policy_working", "0 while a page or a target of this policy is missing or taken.", ["policy"], policies),
-      MetricFamily.gauge(
-        "mesh_compression_available", "1 where this host has the library of a coding that a policy offers.", ["coding"], codings
-      ),
+      MetricFamily(\.meshResponsePolicyWorking, policies),
+      MetricFamily(\.meshCompressionAvailable, codings),
     ].filter { !$0.series.isEmpty }
   }
 }

@@ -27,12 +27,8 @@ struct ReplacedProcessWatch: NodeComponent {
   func metrics() async -> [MetricFamily] {
     let all = replaced.all
     return [
-      .gauge(
-        "mesh_replaced_processes", "Earlier processes of this node that still serve connections.", [], [([], Double(all.count))]
-      ),
-      .gauge(
-        "mesh_replaced_connections", "The connections of those processes.", [],
-        [([], Double(all.reduce(0) { $0 + ($1.status?.connections ?? 0) }))]),
+      MetricFamily(\.meshReplacedProcesses, value: Double(all.count)),
+      MetricFamily(\.meshReplacedConnections, value: Double(all.reduce(0) { $0 + ($1.status?.connections ?? 0) })),
     ]
   }
 }

@@ -74,15 +74,10 @@ struct FetchedDocuments: NodeComponent {
       statuses.compactMap { status in value(status).map { (["\(status.source)"], $0) } }
     }
     return [
-      .gauge(
-        "mesh_spiffe_bundle_age_seconds", "Seconds since the SPIFFE bundle was last fetched.", ["url"],
-        series { $0.fetchedAtUnixSeconds.map { Double(max(0, now - $0)) } }),
-      .gauge(
-        "mesh_spiffe_bundle_authorities", "Authorities that are trusted because of the SPIFFE bundle.", ["url"],
-        series { $0.content.map { Double($0.authorities.count) } }),
+      MetricFamily(\.meshSPIFFEBundleAgeSeconds, series { $0.fetchedAtUnixSeconds.map { Double(max(0, now - $0)) } }),
+      MetricFamily(\.meshSPIFFEBundleAuthorities, series { $0.content.map { Double($0.authorities.count) } }),
       MetricFamily(
-        name: "mesh_spiffe_bundle_failures_total", help: "Attempts to fetch the SPIFFE bundle that failed.", kind: .counter,
-        labelNames: ["url"],
+        \.meshSPIFFEBundleFailuresTotal,
         series: statuses.map { MetricSeries(labelValues: ["\($0.source)"], value: .number(Double($0.failures))) }),
     ]
   }

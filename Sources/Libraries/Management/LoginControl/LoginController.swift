@@ -76,8 +76,7 @@ actor LoginController: LoginService, NodeComponent {
   nonisolated func metrics() async -> [MetricFamily] {
     let problems = sharedState.facts.problems
     let working: [([String], Double)] = served.state.local.sorted().map { ([$0], problems[$0] == nil ? 1 : 0) }
-    return working.isEmpty
-      ? [] : [.gauge("mesh_login_working", "0 while status names a problem of this login.", ["policy"], working)]
+    return working.isEmpty ? [] : [MetricFamily(\.meshLoginWorking, working)]
   }
 
   /// One round of upkeep: renews cookie keys and provider data, saves and compares the logouts, and publishes the problems.

@@ -1,4 +1,3 @@
-import FeatureSupport
 import Inspection
 import MeshActors
 import MeshObjects
@@ -33,17 +32,14 @@ struct ReleaseReports {
 
   var metrics: [MetricFamily] {
     guard !records.isEmpty else { return [] }
-    let labels = ["namespace", "service"]
     func values(_ record: ReleaseRecord) -> [String] { [record.service.namespace, record.service.name] }
     return [
-      .gauge(
-        "mesh_release_phase", "1 for the phase of a Service's latest release.", labels + ["phase"],
+      MetricFamily(
+        \.meshReleasePhase,
         records.flatMap { record in
           Release.Phase.allCases.map { (values(record) + [$0.rawValue], record.release.phase == $0 ? 1 : 0) }
         }),
-      .gauge(
-        "mesh_release_weight", "Percent of the requests that go to the canary.", labels,
-        records.map { (values($0), Double($0.release.weight)) }),
+      MetricFamily(\.meshReleaseWeight, records.map { (values($0), Double($0.release.weight)) }),
     ]
   }
 }

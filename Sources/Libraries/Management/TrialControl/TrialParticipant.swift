@@ -61,11 +61,10 @@ package struct TrialParticipant: NodeComponent {
     let isServed = await snapshots.serving?.trial != nil
     let running: Double = last?.phase == .running ? 1 : 0
     return [
-      .gauge("mesh_trial_running", "1 while the cluster has a trial of the configuration.", [], [([], running)]),
-      .gauge("mesh_trial_served", "1 while this node serves a change on trial.", [], [([], isServed ? 1 : 0)]),
+      MetricFamily(\.meshTrialRunning, value: running),
+      MetricFamily(\.meshTrialServed, value: isServed ? 1 : 0),
       MetricFamily(
-        name: "mesh_trials_total", help: "The cluster's trials of the configuration that have ended.", kind: .counter,
-        labelNames: ["outcome"],
+        \.meshTrialsTotal,
         series: [TrialStatus.Phase.promoted, .dropped, .aborted].map {
           MetricSeries(labelValues: ["\($0)"], value: .number(Double(last?.total(of: $0) ?? 0)))
         }),

@@ -1,6 +1,7 @@
 import Primitives
-import Telemetry
 import Testing
+
+@testable import Telemetry
 
 /// Messages to receivers, byte by byte as protobuf's own library writes them from the classes that it generates of OpenTelemetry's
 /// and Envoy's definitions (opentelemetry-proto 1.46 and xds-protos 1.86 of PyPI).

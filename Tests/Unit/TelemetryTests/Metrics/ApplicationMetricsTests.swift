@@ -1,5 +1,6 @@
-import Telemetry
 import Testing
+
+@testable import Telemetry
 
 // Prometheus' text format 0.0.4 as client libraries write it.
 

@@ -1,6 +1,7 @@
 import Primitives
-import Telemetry
 import Testing
+
+@testable import Telemetry
 
 // Prometheus text exposition format 0.0.4 and OpenMetrics 1.0.0.
 

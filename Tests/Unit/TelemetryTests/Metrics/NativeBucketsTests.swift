@@ -1,7 +1,8 @@
 import Primitives
 import Protobuf
-import Telemetry
 import Testing
+
+@testable import Telemetry
 
 // Exponential buckets as Prometheus has them, and its protobuf messages.
 

@@ -92,8 +92,7 @@ public struct DryRunMetrics: Sendable {
   public var snapshot: [MetricFamily] {
     if counts.isEmpty { return [] }
     let ofPolicies = MetricFamily(
-      name: "mesh_authorization_dry_run_total", help: "Calls as dry-run authorization policies would have decided on them.",
-      kind: .counter, labelNames: ["policy_namespace", "policy", "action", "result"],
+      \.meshAuthorizationDryRunTotal,
       series: policies.flatMap { policy, cell in
         series(cell) { [policy.namespace, policy.name, policy.action, $0] }
       })

@@ -91,7 +91,7 @@ public struct MetricFamily: Hashable, Sendable {
   public let scale: HistogramScale?
   public var series: [MetricSeries]
 
-  public init(
+  init(
     name: String, help: String, kind: MetricKind, labelNames: [String], scale: HistogramScale? = nil,
     series: [MetricSeries] = []
   ) {
@@ -101,6 +101,31 @@ public struct MetricFamily: Hashable, Sendable {
     self.labelNames = labelNames
     self.scale = scale
     self.series = series
+  }
+
+  init(of metric: Metric, scale: HistogramScale?, series: [MetricSeries]) {
+    self.init(
+      name: metric.name, help: metric.help, kind: metric.kind, labelNames: metric.labelNames, scale: scale, series: series)
+  }
+
+  public init(_ key: Metric.Key, scale: HistogramScale? = nil, series: [MetricSeries]) {
+    self.init(of: Metric.catalogue[keyPath: key], scale: scale, series: series)
+  }
+
+  /// A counter or gauge, from the label values and the number of each series.
+  public init(_ key: Metric.Key, _ numbers: [([String], Double)]) {
+    self.init(key, series: numbers.map { MetricSeries(labelValues: $0.0, value: .number($0.1)) })
+  }
+
+  /// A counter or gauge without labels.
+  public init(_ key: Metric.Key, value: Double) { self.init(key, [([], value)]) }
+
+  /// A metric whose name is known only at run time, because a plug-in defines it or a replaced process reports it.
+  public init(
+    uncatalogued name: String, help: String, kind: MetricKind, labelNames: [String], scale: HistogramScale?,
+    series: [MetricSeries]
+  ) {
+    self.init(name: name, help: help, kind: kind, labelNames: labelNames, scale: scale, series: series)
   }
 
   /// Adds up the same series of several workers. Families come out sorted by name, series by label values.

@@ -75,8 +75,7 @@ struct MetricSums {
   /// One of Istio's standard metrics, and where its counters are in a row.
   private struct Standard {
     var metric: StandardMetric
-    var name: String
-    var help: String
+    var exposed: Metric
     /// The index of the metric's first counter within a series' row of counters.
     var cell: Int
     /// For a histogram, its scale and its index among the histograms of a series.
@@ -85,35 +84,25 @@ struct MetricSums {
 
   private static let http = [
     Standard(
-      metric: .requestSize, name: "istio_request_bytes", help: "Bytes of requests with headers.",
-      cell: 1 + Rows.histogramCells, histogram: (Rows.bytesScale, 1)),
+      metric: .requestSize, exposed: Metric.catalogue.istioRequestBytes, cell: 1 + Rows.histogramCells,
+      histogram: (Rows.bytesScale, 1)),
     Standard(
-      metric: .requestDuration, name: "istio_request_duration_milliseconds",
-      help: "Time from the first request byte to the last response byte.", cell: 1, histogram: (Rows.durationScale, 0)),
+      metric: .requestDuration, exposed: Metric.catalogue.istioRequestDurationMilliseconds, cell: 1,
+      histogram: (Rows.durationScale, 0)),
+    Standard(metric: .requestCount, exposed: Metric.catalogue.istioRequestsTotal, cell: 0),
     Standard(
-      metric: .requestCount, name: "istio_requests_total", help: "Requests by source, destination and response.", cell: 0),
-    Standard(
-      metric: .responseSize, name: "istio_response_bytes", help: "Bytes of responses with headers.",
-      cell: 1 + 2 * Rows.histogramCells, histogram: (Rows.bytesScale, 2)),
+      metric: .responseSize, exposed: Metric.catalogue.istioResponseBytes, cell: 1 + 2 * Rows.histogramCells,
+      histogram: (Rows.bytesScale, 2)),
   ]
   private static let grpc = [
-    Standard(
-      metric: .grpcRequestMessages, name: "istio_request_messages_total", help: "gRPC messages from clients.",
-      cell: Rows.messagesAt),
-    Standard(
-      metric: .grpcResponseMessages, name: "istio_response_messages_total", help: "gRPC messages from servers.",
-      cell: Rows.messagesAt + 1),
+    Standard(metric: .grpcRequestMessages, exposed: Metric.catalogue.istioRequestMessagesTotal, cell: Rows.messagesAt),
+    Standard(metric: .grpcResponseMessages, exposed: Metric.catalogue.istioResponseMessagesTotal, cell: Rows.messagesAt + 1),
   ]
   private static let tcp = [
-    Standard(
-      metric: .tcpClosedConnections, name: "istio_tcp_connections_closed_total", help: "Opaque connections closed.", cell: 1),
-    Standard(
-      metric: .tcpOpenedConnections, name: "istio_tcp_connections_opened_total", help: "Opaque connections opened.", cell: 0),
-    Standard(
-      metric: .tcpReceivedBytes, name: "istio_tcp_received_bytes_total",
-      help: "Bytes received from clients on opaque connections.", cell: 3),
-    Standard(
-      metric: .tcpSentBytes, name: "istio_tcp_sent_bytes_total", help: "Bytes sent to clients on opaque connections.", cell: 2),
+    Standard(metric: .tcpClosedConnections, exposed: Metric.catalogue.istioTCPConnectionsClosedTotal, cell: 1),
+    Standard(metric: .tcpOpenedConnections, exposed: Metric.catalogue.istioTCPConnectionsOpenedTotal, cell: 0),
+    Standard(metric: .tcpReceivedBytes, exposed: Metric.catalogue.istioTCPReceivedBytesTotal, cell: 3),
+    Standard(metric: .tcpSentBytes, exposed: Metric.catalogue.istioTCPSentBytesTotal, cell: 2),
   ]
 
   /// The metric families sorted by name, each with its series sorted by labels.
@@ -136,16 +125,13 @@ struct MetricSums {
     let grpc = series(of: .grpc)
     let tcp = series(of: .tcp)
     let http = labelled.filter { sums[$0.sum].outcome.requestProtocol != .tcp }
-    let all =
-      Self.http.map { family($0, http, StandardLabels.http) } + Self.grpc.map { family($0, grpc, StandardLabels.http) }
-      + Self.tcp.map { family($0, tcp, StandardLabels.tcp) }
+    let all = Self.http.map { family($0, http) } + Self.grpc.map { family($0, grpc) } + Self.tcp.map { family($0, tcp) }
     return all.sorted { $0.name < $1.name }
   }
 
-  private func family(_ standard: Standard, _ labelled: [Labelled], _ names: [String]) -> MetricFamily {
-    var family = MetricFamily(
-      name: standard.name, help: standard.help, kind: standard.histogram == nil ? .counter : .histogram, labelNames: names,
-      scale: standard.histogram?.scale)
+  private func family(_ standard: Standard, _ labelled: [Labelled]) -> MetricFamily {
+    var family = MetricFamily(of: standard.exposed, scale: standard.histogram?.scale, series: [])
+    let names = family.labelNames
     family.series.reserveCapacity(labelled.count)
     var isChanged = false
     for one in labelled {

@@ -122,8 +122,7 @@ final class FilterStore: Sendable {
   fileprivate var families: [MetricFamily] {
     let names = ["workload_namespace", "workload"]
     let failed = MetricFamily(
-      name: "mesh_filter_failures_total", help: "Failures of plug-ins, scripts and external processors.", kind: .counter,
-      labelNames: names + ["filter"],
+      \.meshFilterFailuresTotal,
       series: failures.withLock { $0 }.map { MetricSeries(labelValues: labels + [$0.key], value: .number(Double($0.value))) })
     return [failed] + metrics.withLock { $0 }.families(labelNames: names, values: labels)
   }

@@ -20,17 +20,17 @@ struct ResponseCounts {
   }
 
   var metrics: [MetricFamily] {
-    func counter(_ name: String, _ help: String, by label: String, _ counts: [String: UInt64]) -> MetricFamily {
+    func counter(_ metric: Metric.Key, _ counts: [String: UInt64]) -> MetricFamily {
       MetricFamily(
-        name: name, help: help, kind: .counter, labelNames: [label],
+        metric,
         series: counts.sorted { $0.key < $1.key }.map { MetricSeries(labelValues: [$0.key], value: .number(Double($0.value))) })
     }
     var skipped: [String: UInt64] = compressed.isEmpty && uncompressed == 0 ? [:] : ["memory": uncompressed]
     if lackingLibrary > 0 { skipped["library"] = lackingLibrary }
     return [
-      counter("mesh_response_overrides_total", "Responses that an error page has replaced.", by: "policy", overrides),
-      counter("mesh_responses_compressed_total", "Responses that were compressed.", by: "coding", compressed),
-      counter("mesh_responses_not_compressed_total", "Responses that should have been compressed.", by: "reason", skipped),
+      counter(\.meshResponseOverridesTotal, overrides),
+      counter(\.meshResponsesCompressedTotal, compressed),
+      counter(\.meshResponsesNotCompressedTotal, skipped),
     ].filter { !$0.series.isEmpty }
   }
 }

@@ -39,31 +39,26 @@ final class UDPTally {
 
   static func metrics(of all: [UDPTally]) -> [MetricFamily] {
     guard !all.isEmpty else { return [] }
-    func family(
-      _ name: String, _ help: String, _ kind: MetricKind = .counter, by label: String? = nil,
-      _ values: (UDPTally) -> [(label: String?, count: UInt64)]
-    ) -> MetricFamily {
+    func family(_ metric: Metric.Key, _ values: (UDPTally) -> [(label: String?, count: UInt64)]) -> MetricFamily {
       let series = all.flatMap { tally in
         let own = [tally.isAtGateway ? "source" : "destination", tally.subject.service]
         return values(tally).map {
           MetricSeries(labelValues: own + [$0.label].compactMap(\.self), value: .number(Double($0.count)))
         }
       }
-      return MetricFamily(
-        name: name, help: help, kind: kind, labelNames: ["reporter", "destination_service"] + [label].compactMap(\.self),
-        series: series)
+      return MetricFamily(metric, series: series)
     }
     return [
-      family("mesh_udp_flows", "UDP flows open now.", .gauge) { [(nil, $0.open)] },
-      family("mesh_udp_flows_opened_total", "UDP flows that have begun.") { [(nil, $0.opened)] },
-      family("mesh_udp_flows_evicted_total", "UDP flows ended to make room for others.") { [(nil, $0.evicted)] },
-      family("mesh_udp_datagrams_total", "Datagrams taken into flows.", by: "from") {
+      family(\.meshUDPFlows) { [(nil, $0.open)] },
+      family(\.meshUDPFlowsOpenedTotal) { [(nil, $0.opened)] },
+      family(\.meshUDPFlowsEvictedTotal) { [(nil, $0.evicted)] },
+      family(\.meshUDPDatagramsTotal) {
         [("client", $0.fromClients.datagrams), ("server", $0.fromServers.datagrams)]
       },
-      family("mesh_udp_bytes_total", "Bytes of those datagrams.", by: "from") {
+      family(\.meshUDPBytesTotal) {
         [("client", $0.fromClients.bytes), ("server", $0.fromServers.bytes)]
       },
-      family("mesh_udp_dropped_total", "Datagrams that were not passed on.", by: "reason") { tally in
+      family(\.meshUDPDroppedTotal) { tally in
         Drop.allCases.map { ($0.rawValue, tally.dropped[$0] ?? 0) }
       },
     ]

@@ -64,8 +64,7 @@ public struct RefusalHistory: Sendable {
 
   public var metric: MetricFamily {
     MetricFamily(
-      name: "mesh_refusals_total", help: "Requests and connections that the mesh itself has refused.", kind: .counter,
-      labelNames: ["source_namespace", "source", "destination_namespace", "destination", "reason"],
+      \.meshRefusalsTotal,
       series: entries.map { call, entry in
         MetricSeries(
           labelValues: [

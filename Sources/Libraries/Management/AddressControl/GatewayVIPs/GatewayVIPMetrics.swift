@@ -1,4 +1,3 @@
-import FeatureSupport
 import MeshObjects
 import Primitives
 import Telemetry
@@ -7,16 +6,16 @@ import Telemetry
 enum GatewayVIPMetrics {
   static func families(_ holdings: [VIPOwnership], on node: NodeName) -> [MetricFamily] {
     guard !holdings.isEmpty else { return [] }
-    func gauge(_ name: String, _ help: String, _ value: (VIPOwnership) -> Double) -> MetricFamily {
-      .gauge(name, help, ["address"], holdings.map { ([$0.address], value($0)) })
+    func gauge(_ metric: Metric.Key, _ value: (VIPOwnership) -> Double) -> MetricFamily {
+      MetricFamily(metric, holdings.map { ([$0.address], value($0)) })
     }
     return [
-      gauge("mesh_moving_address_held", "1 where this node holds the address.") { $0.holder == node.string ? 1 : 0 },
-      gauge("mesh_moving_address_usable", "1 while a live node holds the address and knows of no problem.") {
+      gauge(\.meshMovingAddressHeld) { $0.holder == node.string ? 1 : 0 },
+      gauge(\.meshMovingAddressUsable) {
         $0.holder != nil && $0.problem == nil ? 1 : 0
       },
-      gauge("mesh_moving_address_standby", "Live nodes that could take the address.") { Double($0.standby.count) },
-      gauge("mesh_moving_address_claim", "The holder's claim, which rises with each move.") { Double($0.claim ?? 0) },
+      gauge(\.meshMovingAddressStandby) { Double($0.standby.count) },
+      gauge(\.meshMovingAddressClaim) { Double($0.claim ?? 0) },
     ]
   }
 }

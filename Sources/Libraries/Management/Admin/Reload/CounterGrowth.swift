@@ -39,6 +39,6 @@ public struct CounterGrowth: Codable, Sendable {
       series.labelNames = labels.labelNames
       return series
     }
-    return MetricFamily(name: name, help: help, kind: .counter, labelNames: labelNames, series: series)
+    return MetricFamily(uncatalogued: name, help: help, kind: .counter, labelNames: labelNames, scale: nil, series: series)
   }
 }

@@ -105,11 +105,7 @@ final class WorkerLogins {
     let series: [MetricSeries] = counts.flatMap { policy, events in
       events.map { MetricSeries(labelValues: [policy, $0.key.rawValue], value: .number(Double($0.value))) }
     }
-    return [
-      MetricFamily(
-        name: "mesh_login_events_total", help: "What the logins of gateways did with requests.", kind: .counter,
-        labelNames: ["policy", "event"], series: series)
-    ]
+    return [MetricFamily(\.meshLoginEventsTotal, series: series)]
   }
 }
 

@@ -28,16 +28,14 @@ struct RateLimitCounts {
   /// Empty if no global rate limit has been used.
   var metrics: [MetricFamily] {
     if domains.isEmpty { return [] }
-    func family(_ name: String, _ help: String, _ value: (Count) -> UInt64) -> MetricFamily {
-      MetricFamily(
-        name: "envoy_cluster_ratelimit_\(name)", help: help, kind: .counter, labelNames: ["domain"],
-        series: domains.map { MetricSeries(labelValues: [$0.key], value: .number(Double(value($0.value)))) })
+    func family(_ metric: Metric.Key, _ value: (Count) -> UInt64) -> MetricFamily {
+      MetricFamily(metric, series: domains.map { MetricSeries(labelValues: [$0.key], value: .number(Double(value($0.value)))) })
     }
     return [
-      family("ok", "Requests within the rate limits of the whole mesh.") { $0.ok },
-      family("over_limit", "Requests refused by a rate limit of the whole mesh.") { $0.overLimit },
-      family("error", "Requests for which nobody could say whether they were within their limits.") { $0.errors },
-      family("failure_mode_allowed", "Those of them that were let through.") { $0.letThrough },
+      family(\.envoyClusterRatelimitOk) { $0.ok },
+      family(\.envoyClusterRatelimitOverLimit) { $0.overLimit },
+      family(\.envoyClusterRatelimitError) { $0.errors },
+      family(\.envoyClusterRatelimitFailureModeAllowed) { $0.letThrough },
     ]
   }
 }

@@ -74,7 +74,7 @@ struct PluginMetrics {
       let value: MetricValue =
         isHistogram ? .histogram(counts: metric.buckets, sum: UInt64(bitPattern: metric.value)) : .number(Double(metric.value))
       return MetricFamily(
-        name: metric.name, help: "Defined by a plug-in.", kind: metric.kind, labelNames: labelNames,
+        uncatalogued: metric.name, help: "Defined by a plug-in.", kind: metric.kind, labelNames: labelNames,
         scale: isHistogram ? Self.scale : nil, series: [MetricSeries(labelValues: values, value: value)])
     }
   }
