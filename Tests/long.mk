@@ -21,6 +21,7 @@ released-pages: $(BUILT) ## the last release's task pages and their test, agains
 	$(call python) -m released.pages $(PROGRAM) $(if $(CASE),-k "$(CASE)")
 
 record: $(BUILT) ## after a release, add what it offers to Tests/Support/Released
+	MESH_RECORD=1 scripts/test/unit Nodes "a release is added to the record"
 	$(call python) -m released $(PROGRAM)
 
 tour: build ## run the scripted check of routing, faults and failover

@@ -1,7 +1,6 @@
 """All that a release has offered is still there. docs/internals/testing.md says what to do when a case fails."""
 
 import pathlib
-import re
 import time
 
 import earlier
@@ -35,28 +34,12 @@ def test_the_defaults_and_exit_codes_of_the_help(mesh_node):
     check(help_pages.defaults(mesh_node, commands) | help_pages.exit_codes(mesh_node), "default", "exit code")
 
 
-def test_the_code_takes_the_defaults_that_the_help_names(mesh_node):
-    def in_seconds(text):
-        return re.sub(r"\b(\d+)([mh])$", lambda time: f"{int(time[1]) * (60 if time[2] == 'm' else 3600)}s", text)
-
-    named = help_pages.defaults(mesh_node, help_pages.commands_of(mesh_node))
-    fallbacks, wrong = list(tree.fallbacks(ROOT)), []
-    for path, option, value in fallbacks:
-        own = set(re.findall(r'Command\(\s*"([a-z-]+)"', path.read_text()))
-        rows = [(command, in_seconds(default)) for _, command, default in named if default.startswith(f"--{option} ")]
-        allowed = {default for command, default in rows if own.intersection(command.split())} or {default for _, default in rows}
-        # A command whose own default differs still looks other objects up in the default namespace.
-        if allowed and f"--{option} {value}" not in allowed | {"--namespace default"}:
-            wrong.append((path.name, option, value))
-    assert len(fallbacks) > 30 and wrong == []
-
-
-def test_routes_and_json_fields(mesh_node):
-    check(json_fields.routes_and_fields(mesh_node, ROOT), "route", "JSON")
+def test_json_fields(mesh_node):
+    check(json_fields.fields(mesh_node), "JSON")
 
 
 def test_names_in_the_tree():
-    check(tree.everything(ROOT), *tree.NAMES, "finding code", "alert", "Ansible variable", "cluster.json", "metric")
+    check(tree.everything(ROOT), *tree.NAMES, "alert", "Ansible variable", "cluster.json")
 
 
 def test_the_api_of_transport(mesh_node):

@@ -140,28 +140,9 @@ import Testing
     }
   }
 
-  /// What `pattern` captures in those files of the product that have one of the `marks`.
-  private static func captures(_ pattern: Regex<(Substring, Substring)>, inFilesWith marks: String...) -> Set<Substring> {
-    let files = SourceTree.sources.filter { marks.contains(where: $0.has) }
-    return Set(files.flatMap { $0.lines.joined(separator: "\n").matches(of: pattern).map(\.output.1) })
-  }
-
-  /// `AdminPermissionTests` asks a node for each route of that page.
-  @Test func `every route of the admin socket is described`() {
-    let routes = Self.captures(#/"(?:GET|POST)", "(\/v1\/[a-z\/-]+)", \./#, inFilesWith: "\"/v1/")
-    #expect(routes.count > 20)
-    let socket = Self.contents(of: "docs/reference/admin-socket.md")
-    #expect(routes.filter { !socket.contains("`\($0)`") }.sorted() == [])
-  }
-
-  @Test func `every metric is described`() {
-    // A node shows a metric only once it has a series, so the names are taken from where they stand before their help.
-    let metrics = Self.captures(#/"((?:mesh|istio)_[a-z0-9_]+)",\s*(?:help: )?"[^" ]* /#, inFilesWith: "\"mesh_", "\"istio_")
-    #expect(metrics.count > 20)
+  /// `OfferedNamesTests` holds that page to the program.
+  @Test func `every metric that Grafana and the alerts ask for is described`() {
     let monitoring = Self.contents(of: "docs/reference/monitoring.md")
-    #expect(metrics.filter { !monitoring.contains("`\($0)`") }.sorted() == [])
-
-    // What Grafana and the alerts ask for exists.
     let files = ["alerts.yml", "named-alerts.yml"] + ["mesh", "service", "workload", "nodes"].map { "dashboards/\($0).json" }
     for file in files {
       let text = Self.contents(of: "monitoring/\(file)")

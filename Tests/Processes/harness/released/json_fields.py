@@ -1,13 +1,12 @@
-"""The routes of the admin socket, and every field of their JSON and of the JSON that commands make themselves."""
+"""Every field of the JSON of the admin socket, and of the JSON that commands make themselves."""
 
 from __future__ import annotations
 
 import pathlib
 import re
 
-from released.record import Fact, facts
+from released.record import RECORD, Fact, facts
 from released.reflection import Types
-from released.tree import sources
 
 # The other commands print what a route answers. The record has no type's name, so a renamed type changes only this table.
 OWN_RESULTS: dict[str, str] = {
@@ -17,7 +16,8 @@ OWN_RESULTS: dict[str, str] = {
     "recover-quorum": "NodeRecovery.Recovered", "restore": "NodeRecovery.Restored", "version": "Command.Versions",
     "GET /v1/objects": "StoredObjectInfo",
 }
-ROUTE: re.Pattern[str] = re.compile(r'Route<([^,]+), (.+?)>(?: = Route)?\(\s*"(\w+)", "([^"]+)", \.(\w+)\)')
+# Each route with the types of its request and its answer. `OfferedNamesTests` holds this table to the program.
+ROUTE_TYPES: pathlib.Path = RECORD.with_name("route-types.tsv")
 # By the beginning of a mangled type.
 SHAPES: dict[str, str] = {"Sa": "[]", "Sh": "[]", "SD": "{}"}
 
@@ -36,15 +36,13 @@ def fields_of(types: Types, owner: int, path: str, outer: tuple[int, ...] = ()) 
     return found
 
 
-def routes_and_fields(program: str, tree: pathlib.Path) -> set[Fact]:
+def fields(program: str) -> set[Fact]:
     types = Types(program)
     bodies = dict(OWN_RESULTS)
-    found: set[Fact] = set()
-    declarations = "".join(sources(tree).values())
-    for request, answer, method, path, right in ROUTE.findall(declarations):
-        found |= facts("route", f"{method} {path}", [right])
-        for place, written in (f"body of {method} {path}", request), (f"{method} {path}", answer):
+    for line in ROUTE_TYPES.read_text().splitlines():
+        route, request, answer = line.split("\t")
+        for place, written in (f"body of {route}", request), (route, answer):
             name = re.findall(r"[\w.]+", written)[-1]
-            if name not in ("NoBody", "RawBody", "Reply", "String"):
-                bodies[place + "[]" * written.startswith("[")] = name
-    return found.union(*(fields_of(types, types.find(name), f"{place}:") for place, name in bodies.items()))
+            if name not in ("NoBody", "RawBody", "String"):
+                bodies[place + "[]" * written.startswith("Array<")] = name
+    return set().union(*(fields_of(types, types.find(name), f"{place}:") for place, name in bodies.items()))

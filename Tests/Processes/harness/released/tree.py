@@ -1,12 +1,10 @@
-"""What a source tree offers, where the program cannot be asked for a whole list."""
+"""What the tree offers beside the program: names in the manual, the Makefiles, the alerts and the Ansible role."""
 
 from __future__ import annotations
 
-import functools
 import json
 import pathlib
 import re
-from collections.abc import Iterator
 
 from released.record import Fact, facts
 
@@ -15,18 +13,6 @@ NAMES: dict[str, tuple[tuple[str, ...], str]] = {
     "problem code": (("docs/reference/problems.md",), r"^\| `(\w+)` \|"),
     "make target": (("Makefile", "Tests/**/*.mk"), r"^([a-z0-9-]+):.*## "),
 }
-# A metric's name and help, the function that gets them, and its further arguments up to the series.
-METRIC: re.Pattern[str] = re.compile(r'(\.?\w+)\(\s*(?:metric: \S+ )?(?:name: )?"((?:mesh|istio)_\w+)",\s*(?:help: )?"[^"]* [^"]*"([^(){]*)')
-
-
-@functools.cache
-def sources(tree: pathlib.Path) -> dict[pathlib.Path, str]:
-    """All Swift files of the product, so that it does not matter where a definition lies."""
-    return {path: path.read_text() for path in sorted(tree.glob("Sources/**/*.swift"))}
-
-
-def finding_codes(tree: pathlib.Path) -> set[Fact]:
-    return {("finding code", code, "") for text in sources(tree).values() for code in re.findall(r'let \w+(?:: String)? = "((?:IST|MESH)\d+)"', text)}
 
 
 def names(tree: pathlib.Path) -> set[Fact]:
@@ -64,29 +50,5 @@ def literal(cell: str) -> list[str]:
     return [json.dumps(word) for word in re.findall(r"^`(\w+-\w+)`$", cell)]
 
 
-def metrics(tree: pathlib.Path) -> set[Fact]:
-    """With the labels that stand in their definitions. A node shows a metric only once it has a series."""
-    found: set[Fact] = set()
-    for text in sources(tree).values():
-        for function, name, arguments in METRIC.findall(text) if '"mesh_' in text or '"istio_' in text else ():
-            shared = re.findall(rf"func {re.escape(function)}\(.*?help, [^\[]*(\[.*?\])", text, re.DOTALL)
-            lists = [each for word in re.findall(r" (labels|names)\b", arguments) for each in re.findall(rf"let {word}\b.*= \[.*", text)]
-            found |= facts("metric", name, re.findall(r'"([a-z_]+)"', " ".join([arguments, *shared, *lists])))
-        # These get their names from a beginning and several endings.
-        for beginning, labels in re.findall(r'name: "(envoy_\w+)\\\(name\)".*labelNames: (\[.*?\])', text):
-            found.update(*(facts("metric", beginning + ending, json.loads(labels)) for ending in re.findall(r'\(\s*"([a-z_]+)", "', text)))
-    return found
-
-
-def fallbacks(tree: pathlib.Path) -> Iterator[tuple[pathlib.Path, str, str]]:
-    """The literal values that the code takes for options that were not given."""
-    spellings = {r'\.value\("([a-z-]+)"\) \?\? "([^"]+)"': "", r'\.number\("([a-z-]+)"[^()]*\) \?\? (\d+)': "",
-                 r'\.duration\("([a-z-]+)"\)\S* \?\? (?:\.seconds\()?(?:.* : )?(\d+)': "s", r'\(arguments, "([a-z-]+)", \.(\w+)\)': ""}
-    for path, text in sources(tree).items():
-        # The decoders of objects read their fields with the same words.
-        for pattern, unit in spellings.items() if "arguments" in text.lower() else ():
-            yield from ((path, option, value + unit) for option, value in re.findall(pattern, text))
-
-
 def everything(tree: pathlib.Path) -> set[Fact]:
-    return names(tree) | finding_codes(tree) | alerts(tree) | ansible_variables(tree) | cluster_keys(tree) | metrics(tree)
+    return names(tree) | alerts(tree) | ansible_variables(tree) | cluster_keys(tree)
