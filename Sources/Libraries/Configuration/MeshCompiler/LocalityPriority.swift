@@ -5,8 +5,8 @@ import SnapshotModel
 /// Assigns endpoint priorities for locality load balancing (Istio, DestinationRule).
 ///
 /// Without outlier detection, a failing nearby endpoint would keep receiving all traffic. So priorities are assigned only if
-/// outlier detection is configured, or if the service itself asks for them (`traffic-distribution`). `distribute` applies with
-/// or without outlier detection, and replaces priorities with weights.
+/// outlier detection is configured, if the service itself asks for them (`traffic-distribution`), or if it spans sites and has
+/// `failover` or `failoverPriority`. `distribute` applies in any case, and replaces priorities with weights.
 struct LocalityPriority {
   let client: Locality
   let clientLabels: [String: String]

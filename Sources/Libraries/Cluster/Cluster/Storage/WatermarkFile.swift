@@ -2,8 +2,9 @@ import Consensus
 import Glibc
 import Primitives
 
-/// The Raft store's high-water mark, `raft.mark`, updated in place after each write to the store. It alternates between two
-/// slots, so that a torn write leaves the previous mark intact.
+/// The file `raft.mark`, which keeps the latest vote and log position outside SQLite, so that lost writes are noticed. It is
+/// updated in place after each write to the store, and alternates between two slots, so that a torn write leaves the previous
+/// mark intact.
 ///
 /// A slot is `length varint · sequence u64 · hard state · last index u64 · its term u64 · other voters u8 · CRC-32C u32`.
 final class WatermarkFile {

@@ -69,10 +69,11 @@ extension Raft {
     send(.preVoteReply(granted: granted), to: peer, term: granted ? asked : term, into: &effects)
   }
 
-  /// Whether a candidate's log has everything that this server may have acknowledged. A server without a log may have lost its
-  /// disk, so it votes only for a cluster's first leader, and only while it knows of no history. All initial voters must cast
-  /// that vote, which marks them as founders that use the normal rule afterwards. Otherwise no one could be elected if the first
-  /// leader died before replicating an entry.
+  /// Whether a candidate's log has everything that this server may have acknowledged.
+  ///
+  /// A server without a log may have lost its disk, so it votes only for a cluster's first leader, and only while it knows of no
+  /// history. All initial voters must cast that vote, and it marks them as founders. A founder uses the normal rule even without
+  /// a log, so that a successor can be elected if the first leader dies before replicating an entry.
   private func isUpToDate(_ last: LogPosition) -> Bool {
     if mutated(.voteForWhoLacksEntries) { return true }
     guard log.isNotAhead(of: last) else { return false }

@@ -54,10 +54,10 @@ struct SharedServices {
     if exported.contains(name) || imported[name] != nil { stale.insert(name) }
   }
 
-  /// Returns the updates of the catalog, with those that follow from them and from changed exports and imports.
+  /// Returns `updates`, together with the further changes of the catalog that exports and imports imply.
   ///
-  /// A shared service has a host for all sites, and one for each site. It also gets its local host name if it is imported from
-  /// a host site, or from a peer and that name is not cluster-local.
+  /// A shared service gets one name that covers all sites, and one name for each site. An imported service also answers to its
+  /// ordinary local name if this site is the exporter's guest, or if it is the exporter's peer and the name is not cluster-local.
   mutating func extend(
     _ updates: [ServiceCatalog.Update], _ definitions: inout ServiceDefinitions, _ catalog: ServiceCatalog,
     _ settings: MeshSettings

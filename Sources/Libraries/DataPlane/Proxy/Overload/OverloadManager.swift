@@ -14,8 +14,8 @@ public enum MemoryPressure: Sendable {
 
 /// Protects an overloaded node by deciding when to reject new connections and requests.
 ///
-/// All workers share one manager, and a request only reads the atomic `level`. The levels follow the actions of Envoy's
-/// overload manager (`stop_accepting_connections`, `stop_accepting_requests`, `disable_http_keepalive`).
+/// All workers share one manager. A request's check for overload only reads the atomic `level`. The levels follow the actions of
+/// Envoy's overload manager (`stop_accepting_connections`, `stop_accepting_requests`, `disable_http_keepalive`).
 final class OverloadManager: Sendable {
   /// The overload level. Each level also takes the actions of the lower ones.
   enum Level: Int, Comparable {

@@ -186,8 +186,9 @@ extension TCPForwarding {
 
   /// Puts off a refusal if a silent client may yet send an HTTP request, and returns whether it has done so.
   ///
-  /// After a denial that a request may overturn or should be told of, the client gets the whole header timeout for its first
-  /// bytes. After any other refusal it gets a short time, and only if it is not waiting for an answer itself.
+  /// An HTTP client should get a response instead of a closed connection. If the policies may allow some requests, or if they
+  /// deny a port that is declared as HTTP, the client gets the whole header timeout for its first bytes. After any other refusal
+  /// it gets a short time, and only if it is not waiting for an answer itself.
   func mayStillSpeakHTTP(_ refusal: Refusal) -> Bool {
     guard pendingRefusal == nil, phase == .connecting, refusal != .denied || server == nil else { return false }
     let isDeniedAtHTTPPort = refusal == .denied && listensFor?.declared.isDeclaredHTTP == true
