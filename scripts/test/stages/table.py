@@ -126,7 +126,7 @@ LONG = [
     ring("walk", "walk", "exit_codes"),
     ring("actors", "actors"),
     ring("acme"),
-    ring("configuration", "configuration", "findings", "addresses"),
+    ring("objects", "configuration", "findings", "addresses"),
     ring("capture"),
     Stage("conformance", "clock", ["scripts/test/conformance", PROGRAM], needs=("debug", "release"), after=("downloads",)),
     ring("dashboard"),

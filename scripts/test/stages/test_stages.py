@@ -52,6 +52,7 @@ def test_a_stage_is_chosen_with_its_needs():
 @pytest.mark.parametrize("stages", [table.STAGES, table.TEST, table.CI, table.QUICK], ids=["all", "test", "ci", "check"])
 def test_stages_wait_only_for_earlier_ones(stages):
     names = [one.name for one in stages]
+    assert len(set(names)) == len(names)
     for index, one in enumerate(stages):
         assert set(one.needs + one.after) <= set(names[:index]), one.name
 
