@@ -221,6 +221,16 @@ def test_a_local_reply_gets_its_headers_by_their_append_actions(site):
     assert [fields.get(name) for name in ("x-a", "x-b", "x-c", "x-d")] == ["second", None, "404", "first"]
 
 
+@pytest.mark.parametrize(("page", "body"), [
+    ({"body": {"inline_string": "<p>"}}, b"<p>"), ({"body_format_override": {"text_format": "<p>%REQ(a)%"}}, b"<p>&#60;"),
+])
+def test_a_local_reply_has_the_type_that_its_mapper_sets(site, page, body):
+    headers = [{"header": {"key": "content-type", "value": "text/html"}, "append_action": "OVERWRITE_IF_EXISTS_OR_ADD"}]
+    with site.applied(local_replies({"mappers": [{"filter": {"response_flag_filter": {"flags": ["NR"]}}, "headers_to_add": headers, **page}]})):
+        _, fields, got = curl(site, "/nowhere", "-H", "host: bare.test", "-H", "a: <")
+    assert (fields["content-type"], got) == ("text/html", body)
+
+
 def test_a_local_reply_is_escaped_for_the_type_that_its_route_sets(site):
     change = {"type": "ResponseHeaderModifier", "responseHeaderModifier": {"set": [{"name": "content-type", "value": "text/html"}]}}
     rule = {"matches": [{"path": {"value": "/typed"}}], "filters": [change], "backendRefs": [{"name": "empty", "port": 80}]}

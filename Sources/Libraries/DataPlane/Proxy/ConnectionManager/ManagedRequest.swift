@@ -258,24 +258,29 @@ extension ManagedRequest {
     let mapper = manager.patches.replyMappers.first { $0.condition.holds(for: exchange.head, call) }
     let original = reply.body ?? Array(reply.answer.body.utf8)
     var body = mapper?.body ?? original
+    let originalType: [UInt8]? = reply.contentType
     if let mapper { reply.apply(mapper.headers, ExchangeValues(exchange: exchange, readers: .client)) }
     if let status = mapper?.status {
       reply.answer.status = status
       exchange.info.status = status
     }
     let format = mapper?.format ?? manager.patches.replyFormat
-    if let format { body = format.render(body: body, sentAs: sentType(of: format, in: reply), call) }
+    // As in Envoy, a content type among the mapper's headers wins over that of the format.
+    let typeOfMapper: [UInt8]? = reply.contentType == originalType ? nil : reply.contentType
+    let type: [UInt8] = typeOfMapper ?? format.map { Array($0.contentType.utf8) } ?? Names.plainText
+    if let format { body = format.render(body: body, sentAs: sentType(insteadOf: type, in: reply), call) }
     // For gRPC the body becomes the `grpc-message` header, so drop a trailing newline.
     if exchange.isGRPC, body.last == ASCII.newline { body.removeLast() }
     reply.body = body
     guard !body.isEmpty, format != nil || body != original else { return }
     reply.fields.removeAll { $0.name.known == .contentType }
-    reply.fields.append((Names.contentType, format.map { Array($0.contentType.utf8) } ?? Names.plainText))
+    reply.fields.append((Names.contentType, type))
   }
 
-  private func sentType(of format: ReplyFormat, in reply: ProxyReply) -> String {
+  /// The content type that the client gets, since the route may change it once more.
+  private func sentType(insteadOf type: [UInt8], in reply: ProxyReply) -> String {
     var headers = HeaderBlock()
-    headers.add(Names.contentType, Array(format.contentType.utf8))
+    headers.add(Names.contentType, type)
     if reply.takesRouteChanges { exchange.applyResponseChanges(&headers) }
     return headers.contains(.contentType) ? String(decoding: headers.joined(.contentType), as: UTF8.self) : "text/plain"
   }
@@ -300,6 +305,8 @@ extension ManagedRequest {
 }
 
 extension ProxyReply {
+  fileprivate var contentType: [UInt8]? { fields.last { $0.name.known == .contentType }?.value }
+
   fileprivate mutating func apply(_ changes: [HeaderChange], _ values: ExchangeValues) {
     var headers = HeaderBlock()
     for field in fields { headers.add(field.name, field.value) }
