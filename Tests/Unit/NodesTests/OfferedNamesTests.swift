@@ -62,7 +62,7 @@ import Testing
   }
 
   /// `make record` runs this, and then merges the lines that have the same subject.
-  @Test(.enabled(if: ProcessInfo.processInfo.environment["MESH_RECORD"] != nil))
+  @Test(.enabled(if: ProcessInfo.processInfo.environment["MESH_RECORD"] != nil, "left to make record on purpose"))
   func `a release is added to the record`() throws {
     try write(try rows(of: Self.record) + Self.offered, to: Self.record)
     try write(Self.offeredTypes, to: Self.routeTypes)
