@@ -68,7 +68,8 @@ private func voterMargin(of members: [MemberInfo]) -> String? {
   let couldHaveMore = votes.spares.count - votes.down.count >= 2
   guard margin >= 0, members.count > 1, Terminal.isInteractive || couldHaveMore else { return nil }
   let dispensable = margin == 0 ? "no running voter" : "\(margin) of the running voters"
-  let advice = couldHaveMore ? "; for more, raise \"voters\" in the cluster file" : ""
+  // Nodes that have just joined get their votes a few seconds later, so the setting may already be high enough.
+  let advice = couldHaveMore ? "; the cluster adds voters up to the number that \"voters\" in the cluster file sets" : ""
   return "\(voters.count) of \(members.count) nodes vote; \(dispensable) may fail without stopping changes\(advice)"
 }
 
