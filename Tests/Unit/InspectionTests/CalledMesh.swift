@@ -19,7 +19,7 @@ struct CalledMesh {
 
   init(step: UInt64 = 100_000) { series = CallSeries(step: step) }
 
-  /// Keeps the records of one request, whose calls begin in this order.
+  /// Keeps the records of one request, whose calls begin in this order. A 504 is a route's timeout.
   mutating func follow(_ calls: (source: CallSource, status: UInt16, milliseconds: UInt64)...) {
     let id = "request-\(requests.count)"
     for (depth, call) in calls.enumerated() {
@@ -30,6 +30,7 @@ struct CalledMesh {
         request.service = call.source.called.id
         request.workload = "default/\(call.source.replica)"
         request.status = call.status
+        request.flags = call.status == 504 ? "UT" : "-"
         request.details = "via_upstream"
         requests.append(SeenRequest(request, on: node))
       }

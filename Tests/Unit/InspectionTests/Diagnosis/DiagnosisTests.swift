@@ -88,6 +88,38 @@ import Testing
     #expect(mesh.problems.map(\.service) == ["default/store"] && mesh.problems.first?.level == .failing)
   }
 
+  @Test(arguments: 0...5) func `timed out requests whose calls still run do not outvote the others`(unfinished: Int) {
+    let store = CalledMesh.source("api", "store", from: "n2", to: "n3")
+    var mesh = calm(api, store)
+    mesh.steps(4) {
+      $0.call(api, 40, CallResult(.request, status: 504, flags: .upstreamRequestTimeout), taking: 2_000)
+      $0.call(store, 40, taking: 4_000)
+    }
+    for _ in unfinished..<6 { mesh.follow((api, 504, 2_000), (store, 200, 4_000)) }
+    for _ in 0..<unfinished { mesh.follow((api, 504, 2_000)) }
+    #expect(mesh.problems.map(\.service) == ["default/store"])
+  }
+
+  @Test(arguments: UInt64(1)...20) func `a steady fault that retries hide stays reported, whenever it began`(atFirst: UInt64) {
+    let retried = CallResult(.retriedAttempt, status: 503)
+    var mesh = calm(api)
+    mesh.steps(1) {
+      $0.call(api, 40)
+      $0.call(api, atFirst, retried)
+    }
+    var isReported: [Bool] = []
+    for _ in 0..<5 {
+      mesh.steps(1) { _ in }
+      for _ in 0..<10 {
+        mesh.call(api, 4)
+        mesh.call(api, 5, retried)
+        isReported.append(!mesh.problems.isEmpty)
+      }
+    }
+    let sinceFirstReport = isReported.drop { !$0 }
+    #expect(!sinceFirstReport.isEmpty && !sinceFirstReport.contains(false))
+  }
+
   @Test func `a request that two dependencies have failed is blamed on neither`() {
     let dependencies = ["db", "tracker"].map { CalledMesh.source("api", $0, from: "n2", to: "n3") }
     var mesh = calm(api, dependencies[0], dependencies[1])

@@ -43,9 +43,12 @@ struct CallChains {
     }
     let trails: [FailedRequests.Trail] = finding.trails
     let votesByCause: [Int: [Int]] = Dictionary(grouping: trails.compactMap { cause(of: $0, among: isOpen) }, by: \.self)
-    // The cause that most trails lead to needs at least half of them. The keys are crossed, so that the lower index wins a tie.
+    // A call is recorded when it ends, so a request that was given up may not show its calls yet. Such a trail has no vote.
+    let wasGivenUp: Bool = [.timeout, .callerLeft].contains(finding.result.reason)
+    let voters: Int = trails.count { !wasGivenUp || !$0.children.isEmpty }
+    // The cause that most trails lead to needs half of the votes. The keys are crossed, so that the lower index wins a tie.
     if let (cause, votes) = votesByCause.max(by: { ($0.value.count, $1.key) < ($1.value.count, $0.key) }),
-      2 * votes.count >= trails.count
+      2 * votes.count >= voters
     {
       findings[index].cause = cause
       return

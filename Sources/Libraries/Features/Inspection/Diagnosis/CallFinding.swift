@@ -79,7 +79,16 @@ struct CallFinding: Sendable {
   var noticed: UInt64 { badCalls { $0.result.kind != .retriedAttempt } }
 
   /// Whether the bad calls persist. Retries exist to hide brief failures, and every host is briefly busy at times.
-  var isLasting: Bool { periods.count { rows.tally($0..<($0 + 1)).failures > 0 } > CallBreakdown.Row.latest.count }
+  ///
+  /// A fault begins in the middle of a period, which drops out of `periods` once later calls show that it was milder. A report
+  /// must not end at that moment. So the first period counts, inside `periods` or not, if it was half as bad as the later ones.
+  var isLasting: Bool {
+    let searched: Range<Int> = 0..<min(periods.count + 1, CallBreakdown.Row.periodCount)
+    let affected: [Int] = searched.filter { rows.tally($0..<($0 + 1)).failures > 0 }
+    guard let first = affected.last else { return false }
+    let wasMildAtFirst: Bool = 2 * rows.tally(first..<(first + 1)).share < rows.tally(0..<first).share
+    return affected.count - (wasMildAtFirst ? 1 : 0) > CallBreakdown.Row.latest.count
+  }
 
   /// The number of calls affected in the last minute, by which findings are sorted.
   var weight: UInt64 { badCalls(in: 0..<CallBreakdown.Row.minute) { $0.result.kind != .retriedAttempt } }
