@@ -51,6 +51,15 @@ def mesh(mesh_node):
         yield mesh
 
 
+@pytest.fixture
+def ended_releases(mesh):
+    """`rollback` also undoes a release that happens to end after the revision it returns to. So those that run by themselves end first."""
+    for name in CALLED:
+        if name != "manual":
+            mesh.attempt("rollout", "status", name, "--wait")
+            assert not mesh.release(name)["isUnderWay"]
+
+
 def selected(mesh, name):
     return mesh.json("get", "service", name)["spec"]["selector"]["version"]
 
@@ -143,39 +152,6 @@ def test_routes_to_a_subset_are_named_and_keep_their_endpoints(mesh):
     mesh.apply(route())
     assert "warning" not in mesh.command("rollout", "promote", "routed")
     assert selected(mesh, "routed") == "v2"
-
-
-def test_a_selector_that_would_empty_a_routed_subset_is_refused_or_named(mesh):
-    rule = document("DestinationRule", "narrowed", {"host": "narrowed", "subsets": [{"name": "v2", "labels": {"version": "v2"}}]})
-    route = document("VirtualService", "narrowed", {"hosts": ["narrowed"], "http": [{"route": [{"destination": {"host": "narrowed", "subset": "v2"}}]}]})
-    mesh.apply(rule, route)
-    named, start = "VirtualService default/narrowed to subset v2", ("rollout", "start", "narrowed", "--from", "v1", "--to", "v3")
-    assert named in refusal(mesh, *start) and "narrowed" not in mesh.command("get", "canaries")
-    assert named in mesh.command("apply", "--dry-run", "-f", "-", stdin=json.dumps(service("narrowed", "v1")))
-    assert mesh.attempt("apply", "--strict", "-f", "-", stdin=json.dumps(service("narrowed", "v1"))).returncode == 1
-    revision = re.search(r"mesh-node rollback (\d+)", mesh.attempt(*start, "--force").stderr)[1]
-    mesh.command("rollback", revision)
-    assert "narrowed" not in mesh.command("get", "services")
-
-
-def test_a_promotion_is_undone_at_once(mesh):
-    def promote():
-        mesh.command("rollout", "start", "undone", "--to", "v2")
-        revision = mesh.json("status")["revision"]
-        assert "not of v3" in refusal(mesh, "rollout", "promote", "undone", "--to", "v3")
-        mesh.command("rollout", "promote", "undone", "--to", "v2")
-        return str(revision)
-
-    promote()
-    assert mesh.json("get", "service", "undone")["spec"]["ports"] == [{"name": "port-9080", "port": 9080}], "nobody has declared HTTP"
-    rule = document("DestinationRule", "undone", {"host": "undone", "subsets": [{"name": "v1", "labels": {"version": "v1"}}]})
-    route = document("VirtualService", "undone", {"hosts": ["undone"], "http": [{"route": [{"destination": {"host": "undone", "subset": "v1"}}]}]})
-    assert "the subset v1 has no endpoints" in mesh.apply(rule, route, options=("--dry-run",))
-    assert "it begins no release" in mesh.apply(document("Service", "undone", {"selector": {"app": "undone"}, "ports": [{"port": 9080}]}), options=("--dry-run",))
-    assert "rollout undo undone" in refusal(mesh, "rollout", "abort", "undone")
-    assert mesh.json("rollout", "undo", "undone", "--to", "v2")["primary"]["weight"] == 100 and selected(mesh, "undone") == "v1"
-    mesh.command("rollback", "--wait", promote())
-    assert mesh.release("undone")["message"].startswith("undone by a rollback") and selected(mesh, "undone") == "v1"
 
 
 def test_a_wide_selector_gives_a_failed_version_no_requests(mesh):
@@ -296,3 +272,36 @@ def test_other_callers_and_failures_take_a_version_back(mesh, name, words):
     assert f"requests {words} on v2" in mesh.outcome(name, 1)["message"]
     mesh.settles_on(name, "v1", calls=20)
     assert selected(mesh, name) == "v1"
+
+
+def test_a_selector_that_would_empty_a_routed_subset_is_refused_or_named(mesh, ended_releases):
+    rule = document("DestinationRule", "narrowed", {"host": "narrowed", "subsets": [{"name": "v2", "labels": {"version": "v2"}}]})
+    route = document("VirtualService", "narrowed", {"hosts": ["narrowed"], "http": [{"route": [{"destination": {"host": "narrowed", "subset": "v2"}}]}]})
+    mesh.apply(rule, route)
+    named, start = "VirtualService default/narrowed to subset v2", ("rollout", "start", "narrowed", "--from", "v1", "--to", "v3")
+    assert named in refusal(mesh, *start) and "narrowed" not in mesh.command("get", "canaries")
+    assert named in mesh.command("apply", "--dry-run", "-f", "-", stdin=json.dumps(service("narrowed", "v1")))
+    assert mesh.attempt("apply", "--strict", "-f", "-", stdin=json.dumps(service("narrowed", "v1"))).returncode == 1
+    revision = re.search(r"mesh-node rollback (\d+)", mesh.attempt(*start, "--force").stderr)[1]
+    mesh.command("rollback", revision)
+    assert "narrowed" not in mesh.command("get", "services")
+
+
+def test_a_promotion_is_undone_at_once(mesh, ended_releases):
+    def promote():
+        mesh.command("rollout", "start", "undone", "--to", "v2")
+        revision = mesh.json("status")["revision"]
+        assert "not of v3" in refusal(mesh, "rollout", "promote", "undone", "--to", "v3")
+        mesh.command("rollout", "promote", "undone", "--to", "v2")
+        return str(revision)
+
+    promote()
+    assert mesh.json("get", "service", "undone")["spec"]["ports"] == [{"name": "port-9080", "port": 9080}], "nobody has declared HTTP"
+    rule = document("DestinationRule", "undone", {"host": "undone", "subsets": [{"name": "v1", "labels": {"version": "v1"}}]})
+    route = document("VirtualService", "undone", {"hosts": ["undone"], "http": [{"route": [{"destination": {"host": "undone", "subset": "v1"}}]}]})
+    assert "the subset v1 has no endpoints" in mesh.apply(rule, route, options=("--dry-run",))
+    assert "it begins no release" in mesh.apply(document("Service", "undone", {"selector": {"app": "undone"}, "ports": [{"port": 9080}]}), options=("--dry-run",))
+    assert "rollout undo undone" in refusal(mesh, "rollout", "abort", "undone")
+    assert mesh.json("rollout", "undo", "undone", "--to", "v2")["primary"]["weight"] == 100 and selected(mesh, "undone") == "v1"
+    mesh.command("rollback", "--wait", promote())
+    assert mesh.release("undone")["message"].startswith("undone by a rollback") and selected(mesh, "undone") == "v1"
