@@ -164,8 +164,11 @@ def keep(kind, mode):
             while not os.path.exists("stop"):
                 if kind != "events" and mode == "chatty":
                     echo(stream)
-                if select.select([stream.socket], [], [], 0.5)[0] and not stream.read(65536):
-                    raise OSError("closed")
+                    journal.note("heard", call)
+                if select.select([stream.socket], [], [], 0.5)[0]:
+                    if not stream.read(65536):
+                        raise OSError("closed")
+                    journal.note("heard", call)
             if kind != "events":
                 echo(stream)
 

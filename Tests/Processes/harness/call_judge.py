@@ -34,6 +34,8 @@ class Call:
     # Of a connection: its server, and what that has noted at its end.
     server: str = None
     server_end: dict = None
+    # Of a lasting connection: when its client last received a line.
+    heard: float = NEVER
 
     @property
     def host(self):
@@ -83,6 +85,8 @@ def read_calls(folder, origin):
         calls[note["id"]].ended, calls[note["id"]].answer, calls[note["id"]].error = note["at"], note.get("answer"), note.get("error")
     for note in notes["opened"]:
         calls[note["id"]].server, calls[note["id"]].server_end = note["server"], server_ends.get(note["side"])
+    for note in notes["heard"]:
+        calls[note["id"]].heard = note["at"]
     # A journal that is being written may have an execution whose call was not yet in the other.
     for note in sorted((note for note in notes["ran"] if note["id"] in calls), key=lambda note: note["at"]):
         calls[note["id"]].runs.append(note)
@@ -129,6 +133,9 @@ class Judge:
     def hangs(self, call):
         """Only an open connection may wait longer for a lost host."""
         if call.is_control or call.server or not self.meets_loss(call) or self.loss.hosts == (call.host,) and self.loss.kind != "cut":
+            return False
+        # The loss may swallow the greeting of a connection that has just opened.
+        if call.kind == "TCP" and call.began < self.times.lost + EARLY:
             return False
         return min(call.ended, self.times.returned) > max(call.began, self.times.lost) + LOST_AFTER + LATE
 
@@ -190,6 +197,12 @@ class Judge:
             limit = min(limit, self.times.returned)
         return limit - EARLY if limit - EARLY <= self.times.returned else NEVER
 
+    def stall_before_loss(self, call):
+        """TCP may not have resumed after the last gap when the host is lost. The silence then counts from the last line on that way."""
+        chatty = (other for other in self.calls if other.mode == "chatty")
+        heard = [other.heard for other in chatty if (other.client, other.server) == (call.client, call.server)]
+        return max(0, self.times.lost - EARLY - min(heard, default=NEVER))
+
     def due(self, call, host):
         """When the end of a connection at this host has to know of the loss; never if it may go on."""
         is_request, returned = call.kind == "events", self.times.returned
@@ -217,6 +230,6 @@ class Judge:
         for call, host, due, at in self.ends():
             if at > due + LATE:
                 found.append(f"{call}; its end on {host} was due at {due:.2f}, and came at {at:.2f}")
-            elif at < (earliest := self.earliest_end(call.kind == "events")):
+            elif at < (earliest := self.earliest_end(call.kind == "events") - self.stall_before_loss(call)):
                 found.append(f"{call}; its end on {host} came at {at:.2f}, and was not allowed before {earliest:.2f}")
         return found
