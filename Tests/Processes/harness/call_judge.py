@@ -123,7 +123,13 @@ class Judge:
         has_way_out = self.scene.has_second_instance and self.scene.route.has_retries and not call.is_control
         if call.kind == "GET" and has_way_out and self.loss and self.loss.hosts != (call.host,):
             return False
+        if call.is_control and self.meets_both_gaps(call):
+            return True
         return self.meets_loss(call) or call.mode == "server-reset" and self.is_direct_reset_in_gap(call, call.ended)
+
+    def meets_both_gaps(self, call):
+        """Without the mesh, TCP doubles its pauses. So the retransmission after one gap may come only in the next."""
+        return sum(began <= call.ended and call.began <= ended for began, ended in self.times.hiccups) > 1
 
     def is_direct_reset_in_gap(self, call, until):
         """A kernel that has reset its connection does not repeat what a gap has swallowed."""
