@@ -75,8 +75,10 @@ public struct Judge: Hashable, Sendable, Codable {
   init(from reader: inout ByteReader) throws(ByteError) {
     var words: [UInt64] = []
     for _ in 0..<6 { words.append(try reader.uint64()) }
-    candidate = Tally(requests: try reader.varint(), failures: try reader.varint())
-    baseline = Tally(requests: try reader.varint(), failures: try reader.varint())
+    // A larger count would pass for a score once it is written among the six words.
+    let countMax: UInt64 = Double.leastNormalMagnitude.bitPattern - 1
+    candidate = Tally(requests: min(try reader.varint(), countMax), failures: min(try reader.varint(), countMax))
+    baseline = Tally(requests: min(try reader.varint(), countMax), failures: min(try reader.varint(), countMax))
     let scores = words.map(Double.init(bitPattern:)).map { $0.isNormal && $0 > 0 ? min(2 * $0, Tally.clearEvidence) : 0 }
     ceiling = max(scores[1], scores[3], scores[5])
     doubt = min(ceiling, max(scores[0], scores[2], scores[4]))
