@@ -82,7 +82,7 @@ class MeshMembers:
     """mesh-node processes; what a node thinks of another is read from its log, which is stamped in milliseconds."""
 
     name = "mesh-node"
-    line = re.compile(r"^(\S+Z) info (\S+) (\S+) is (alive|suspect|dead)")
+    line = re.compile(r"^(\S+Z) (?:info|warning) (\S+) (\S+) is (alive|suspect|dead)")
 
     def __init__(self, program, count):
         self.mesh = Mesh(program, nodes=count, gateways=())
