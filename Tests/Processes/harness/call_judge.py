@@ -123,17 +123,17 @@ class Judge:
         has_way_out = self.scene.has_second_instance and self.scene.route.has_retries and not call.is_control
         if call.kind == "GET" and has_way_out and self.loss and self.loss.hosts != (call.host,):
             return False
-        if call.is_control and self.meets_both_gaps(call):
+        # Without the mesh, TCP doubles its pauses. So a call's retransmission after one gap may come only in the next.
+        if call.is_control and not call.is_lasting and self.gaps_met(call, call.ended) > 1:
             return True
         return self.meets_loss(call) or call.mode == "server-reset" and self.is_direct_reset_in_gap(call, call.ended)
 
-    def meets_both_gaps(self, call):
-        """Without the mesh, TCP doubles its pauses. So the retransmission after one gap may come only in the next."""
-        return sum(began <= call.ended and call.began <= ended for began, ended in self.times.hiccups) > 1
+    def gaps_met(self, call, until):
+        return sum(began <= until and call.began <= ended for began, ended in self.times.hiccups)
 
     def is_direct_reset_in_gap(self, call, until):
         """A kernel that has reset its connection does not repeat what a gap has swallowed."""
-        is_in_gap = any(began <= until and call.began <= ended for began, ended in self.times.hiccups)
+        is_in_gap = self.gaps_met(call, until) > 0
         return call.is_control and bool(call.size) and call.mode.endswith("reset") and is_in_gap
 
     def hangs(self, call):
