@@ -22,13 +22,17 @@ extension Problem.Code {
       Entry(
         .notReady, "The cluster refuses this node, or the node has formed a separate cluster.",
         advice:
-          "Follow the message. A node that was forgotten comes back with `mesh-node token create` and `mesh-node start --token`."
+          "Follow the message. To bring back a node that `node forget` has removed, run `mesh-node token create` on a "
+          + "control node, and then `mesh-node start --token` on the removed node's host."
       )
     case .noQuorum:
       Entry(
-        .error, "No leader reaches a majority of the voters, so nothing can be changed. Routing goes on.",
+        .error,
+        "No leader is in contact with a majority of the voters, so the cluster accepts no changes. The nodes still "
+          + "route traffic.",
         advice:
-          "Start the missing voters, or repair what the message names. If they are lost for good, [recover from quorum loss](../operations.md#recover-from-quorum-loss).",
+          "Start the missing voters, or repair what the message names. If the voters are lost for good, [recover from "
+          + "quorum loss](../operations.md#recover-from-quorum-loss).",
         remedy: "start the missing voters; if they are lost for good: mesh-node cluster recover-quorum")
     case .nodeDown:
       Entry(
@@ -36,25 +40,38 @@ extension Problem.Code {
         advice: "Start it. If it is gone for good, run `mesh-node node forget NODE`.")
     case .nodeRefused:
       Entry(
-        .error, "A node runs and is refused: it is a clone or a former voter, or has a wrong secret, CA, clock or version.",
+        .error,
+        "A node is running, but the other nodes refuse it. The node is a clone or a former voter, or its secret, CA, "
+          + "clock or version is wrong.",
         advice: "Follow the message. See [copies and snapshots](../operations.md#copies-and-snapshots).")
     case .nodeLagging:
       Entry(
-        .error, "A node runs, but does not answer the leader or stays at an earlier revision. It may serve old policies.",
-        advice: "Run `mesh-node check` there, which tests the ports and the MTU.")
+        .error,
+        "A node runs, but does not answer the leader or stays at an earlier revision of the configuration. That node "
+          + "may still enforce old policies.",
+        advice: "Run `mesh-node check` on that node's host. The command tests the ports and the MTU.")
     case .historyLost:
       Entry(
-        .error, "A node had changes that the cluster has lost, after a recovery or a rolled-back disk.",
-        advice: "Apply what is still wanted from the named folder, and then remove the folder.")
+        .error,
+        "A node had stored changes that the cluster no longer has, because the cluster was recovered or a disk was "
+          + "rolled back.",
+        advice:
+          "The message names a folder that records the lost changes. Apply the changes that you still want, and then "
+          + "remove the folder."
+      )
     case .singleVoter:
       Entry(
-        .warning, "Several nodes depend on one voter.",
-        advice: "Add a third control node, or end the drain. To accept the risk, set `voters` to 1.")
+        .warning, "The cluster has several nodes but only one voter. While that voter is down, the cluster accepts no changes.",
+        advice:
+          "Add a third control node or, if a control node is drained, run `mesh-node node undrain`. To accept the risk, "
+          + "set `voters` to 1."
+      )
     case .nodeUnreachable:
       Entry(
         .error, "Other nodes cannot connect to the mesh port of a node.",
         advice:
-          "Open TCP 15008 to that node. If it is behind NAT, give it a routable address or make it [a guest](../tasks/sites.md#a-guest)."
+          "Open TCP 15008 to that node. If it is behind NAT, give it a routable address or make it [a "
+          + "guest](../tasks/sites.md#a-guest)."
       )
     case .networkFailing:
       Entry(
@@ -63,15 +80,17 @@ extension Problem.Code {
           "Run `mesh-node check` on the calling node. Also look at firewalls, connection tracking and the network's load.")
     case .gossipFailure:
       Entry(
-        .warning, "Gossip gets no answer, or the registries of two nodes differ.",
-        advice: "Open UDP 15010 in both directions. Until then, nodes detect failures later.")
+        .warning, "A node gets no answer to its gossip messages, or two nodes have different lists of running workloads.",
+        advice: "Open UDP 15010 in both directions. While the port is blocked, nodes take longer to detect failures.")
     case .clockSkew:
       Entry(
         .warning, "The clock of a host differs from the others, so certificates may be refused.",
         advice: "Let all hosts follow one time server.")
     case .diskFailure:
       Entry(
-        .error, "The disk of the Raft log stalls or has failed, or the node cannot read an entry. A slow disk is a warning.",
+        .error,
+        "The disk of the Raft log stalls or has failed, or the node cannot read an entry of that log. If the disk is "
+          + "only slow, the level is warning.",
         advice: "See [disk faults](../operations.md#disk-faults).")
     case .diskFull:
       Entry(
@@ -79,47 +98,62 @@ extension Problem.Code {
         remedy: "free space in the data directory")
     case .hostSetup:
       Entry(
-        .warning, "The host lacks something: open files, a library, or access to a directory.",
+        .warning, "The host's limit on open files is too low, a library is missing, or the node cannot access a directory.",
         advice: "Follow the message, and restart the node after raising a limit.")
     case .outOfFiles:
       Entry(
-        .error, "The node refuses connections for lack of file descriptors. It is not ready while none is left for a client.",
-        advice: "Raise `LimitNOFILE` in the unit. A running node follows `prlimit --pid PID --nofile=N`.",
+        .error,
+        "The node refuses connections for lack of file descriptors. While no descriptor is left for a client's "
+          + "connection, the node also reports that it is not ready.",
+        advice:
+          "Raise `LimitNOFILE` in the node's systemd unit. To raise the limit without a restart, run `prlimit --pid PID "
+          + "--nofile=N`.",
         remedy: "raise the limit: LimitNOFILE in the unit of systemd, or prlimit for the running node")
     case .shortOfMemory:
       Entry(
         .error,
-        "The node is near its limit of memory, and resets stalled streams or refuses calls. Until it does, this is a warning.",
-        advice: "Raise `memoryMegabytes` or the limit of the control group, or find the clients that do not read.",
+        "The node is near its memory limit, and resets stalled streams or refuses calls. If the node is near the "
+          + "limit but does neither yet, the level is warning.",
+        advice:
+          "Raise `memoryMegabytes` or the limit of the control group, or find the clients that do not read the data "
+          + "sent to them.",
         remedy: "raise limits.memoryMegabytes or the control group's limit, or find the clients that do not read")
     case .proxyStalled:
       Entry(
         .notReady, "A proxy thread has not answered for 4 s.",
-        advice: "Look for a hung disk or a lack of CPU. If it lasts, kill the node and start it again.",
+        advice: "Look for a hung disk or a lack of CPU. If the stall lasts, kill the node and start it again.",
         remedy: "if it lasts, kill the node and start it again")
     case .portInUse:
       Entry(
-        .notReady, "A listener cannot be opened. The port of a single workload leaves the node ready.",
-        advice: "Find the program that has the port with `ss -tulpn`, and stop it. The node keeps retrying.",
+        .notReady, "The node cannot open a port. If only a single workload needs that port, the node stays ready.",
+        advice:
+          "Run `ss -tulpn` to find the program that uses the port, and stop that program. The node keeps trying to open "
+          + "the port.",
         remedy: "stop the program that has the port (ss -tulpn)")
     case .compilerFailure:
       Entry(
-        .notReady, "The node has crashed or is stuck on a change, and may be leaving objects out.",
+        .notReady,
+        "The node has crashed, or is stuck compiling a configuration change. It may be running without some objects "
+          + "of the configuration.",
         advice:
           "Change or delete the named object, or roll back. See [the safe start](../reliability.md#crashes-and-the-safe-start)."
       )
     case .firstConfiguration:
       Entry(
-        .warning, "The `config` of the cluster file cannot be applied to a new cluster.",
-        advice: "Copy or correct the files, or run `mesh-node apply -f PATH`.")
+        .warning,
+        "A new cluster cannot apply its first configuration, which is in the files that `config` in the cluster file names.",
+        advice: "Copy those files to the host or correct them, or run `mesh-node apply -f PATH`.")
     case .credentialsMissing:
       Entry(
-        .warning, "The node lacks the join secret, the key of the Secrets, or a node grant.",
+        .warning, "The node lacks the join secret, the key that decrypts the stored Secrets, or a node grant.",
         advice: "Follow the message. A lost join secret is replaced by `mesh-node cluster rotate-join-secret`.")
     case .certificateInvalid:
       Entry(
         .error, "A certificate has expired, is not valid yet, or is missing.",
-        advice: "Replace a gateway's certificate. The nodes renew their own once they have a quorum.")
+        advice:
+          "If the certificate is a gateway's, replace it. The nodes renew their own certificates as soon as the cluster "
+          + "has a quorum."
+      )
     case .certificateExpiring: Entry(.warning, "A certificate expires soon.", advice: "Replace it as the message says.")
     case .certificateOrder:
       Entry(
@@ -133,7 +167,9 @@ extension Problem.Code {
         remedy: "put a readable certificate and key there, or correct the path")
     case .keySetFetch:
       Entry(
-        .error, "The JWKS of a RequestAuthentication cannot be fetched. Without an earlier copy, all tokens are refused.",
+        .error,
+        "The JWKS of a RequestAuthentication cannot be fetched. If the node has no earlier copy of that JWKS, it "
+          + "refuses all tokens.",
         advice: "Correct the `jwksUri`, or repair its server.", remedy: "correct the jwksUri, or repair its server")
     case .spiffeBundleFetch:
       Entry(
@@ -151,40 +187,45 @@ extension Problem.Code {
         remedy: "correct or delete that object")
     case .loginFailure:
       Entry(
-        .error, "A SecurityPolicy cannot log users in.", advice: "Correct the policy or its Secret, or repair the provider.",
+        .error, "A SecurityPolicy cannot log users in.",
+        advice: "Correct the policy or its Secret, or repair the identity provider.",
         remedy: "correct the policy or its Secret, or repair its provider")
     case .openGuard:
       Entry(
-        .error, "An object that is meant to restrict access does not.",
+        .error, "An object is meant to restrict access, but fails to do so.",
         advice: "Follow the message. See [gaps in access controls](../reference/access-control.md#guards-with-gaps).")
     case .gatewayConflict:
       Entry(
-        .error, "A listener of a Gateway is left out, because another one has its port or host name.",
-        advice: "Give one of them another port or host name.", remedy: "change or delete one of the two")
+        .error, "A listener of a Gateway is not served, because it conflicts with another listener over a port or host name.",
+        advice: "Give one of the two listeners another port or host name.", remedy: "change or delete one of the two")
     case .gatewayClosed:
       Entry(
         .warning,
-        "No running gateway serves a Gateway, or no Gateway takes a route that names one. It is an error when the nodes that served it are dead.",
-        advice: "Start a node with that gateway, or correct what `mesh-node analyze` reports.")
+        "No running node opens the ports of a Gateway object, or a route cannot attach to the Gateway that it names. "
+          + "The level is error if the nodes that used to open those ports are dead.",
+        advice: "Start a node whose gateway the Gateway object selects, or correct what `mesh-node analyze` reports.")
     case .gatewayUnreachable:
       Entry(
-        .warning, "The requests to a busy gateway have ceased, and its port takes no connection.",
+        .warning, "A gateway that was busy no longer gets any requests, and a test connection to its port fails.",
         advice: "Open the port in the host's firewall.", remedy: "open the port in the firewall")
     case .movingAddress:
       Entry(
-        .warning, "No node holds a gateway VIP, or its holder reports a fault.",
-        advice: "Run `mesh-node check` on the nodes with that gateway.",
+        .warning, "A gateway VIP is not assigned to any node, or the node that has the VIP reports a fault.",
+        advice: "Run `mesh-node check` on the nodes that run the VIP's gateway.",
         remedy: "see mesh-node gateway list and mesh-node check")
     case .floatingAddress:
       Entry(
-        .warning, "Several hosts have a floating address at once, or one has too many.",
-        advice: "See why keepalived or Pacemaker on those hosts do not hear each other. Calls go to the host that got it last.",
+        .warning, "Several hosts have the same floating address at once, or one host has too many floating addresses.",
+        advice:
+          "Find out why the instances of keepalived or Pacemaker on those hosts cannot reach each other. Meanwhile, "
+          + "calls go to the host that acquired the address last.",
         remedy: "remove it from the host that should not have it")
     case .strangerOnPort:
       Entry(
-        .error, "An attached unit is stopped, and a program outside the mesh listens on its port.",
+        .error, "An attached systemd unit is stopped, and a program outside the mesh listens on its port.",
         advice:
-          "`sudo mesh-node check` names the program. Stop it and start the unit. To keep it, run `mesh-node detach UNIT`.",
+          "`sudo mesh-node check` names the program. Stop that program and start the unit. If you want to keep that "
+          + "program on the port instead, run `mesh-node detach UNIT`.",
         remedy: "stop that program and start the unit, or detach the unit")
     case .maintenance:
       Entry(
@@ -193,7 +234,7 @@ extension Problem.Code {
         remedy: "when the work is done, run there: mesh-node node maintenance end")
     case .attachedContainer:
       Entry(
-        .error, "An attached container is not captured, or the host name in its label is not exposed.",
+        .error, "An attached container is not captured, or its label asks to expose it under a host name and that has failed.",
         advice: "Follow the message. `journalctl -u 'mesh-container@*'` has the details.")
     case .captureBlocked:
       Entry(
@@ -202,26 +243,33 @@ extension Problem.Code {
     case .clientAddress:
       Entry(
         .warning,
-        "A firewall drops the connections that the node makes from a caller's address, so it makes them from a reserved one.",
+        "The node normally connects to an application with the caller's IP address as the source. A firewall drops "
+          + "those connections, so the node uses a reserved source address instead.",
         advice:
-          "Calls work. If an application relies on its callers' addresses, let the firewall accept all packets of `lo` first.",
+          "Calls still work. If an application needs to see its callers' addresses, make the firewall accept all "
+          + "packets on the interface `lo` before its other rules apply.",
         remedy: "if an application relies on its callers' addresses, let the firewall accept all packets of lo first")
     case .openPort:
       Entry(
         .warning,
-        "A workload of `run`, or one that an earlier version has attached, listens on a port that is not captured. "
-          + "As a note, it names a namespace in which no ALLOW policy protects an attached workload.",
-        advice: "Attach the unit or container again, which captures all of its ports. With `run`, add a `--port`.",
+        "A workload listens on a port that is not captured. The workload was started by `run`, or attached by an "
+          + "earlier version of mesh-node. At the level info, this code means something else: in the named namespace, no "
+          + "ALLOW policy protects an attached workload.",
+        advice:
+          "Attach the unit or container again, which captures all of its ports. If `run` starts the workload, add a "
+          + "`--port` for that port.",
         remedy: "attach it again, which captures all of its ports; with run, add a --port")
     case .replacedProcess:
       Entry(
-        .warning, "A process from before a reload has connections, and does not learn of changed policies.",
+        .warning,
+        "After a reload, the node's old process still carries connections, but no longer receives changes of the policies.",
         advice:
-          "It ends by itself within 15 minutes, and cuts its connections. Restart its clients at a time of your choice, or end it with `kill`.",
+          "The old process exits by itself within 15 minutes, which cuts its connections. Before then, restart its "
+          + "clients at a time that suits you, or end the process with `kill`.",
         remedy: "restart its clients before then, or end it now with kill")
     case .siteLink:
       Entry(
-        .warning, "Another site is silent or refuses this one, or a border node is faulty.",
+        .warning, "Another site does not answer or refuses this site, or a border node is faulty.",
         advice: "Start the border nodes of both sites, and open their ports. `mesh-node site list` shows each site.",
         remedy: "check the borders of both sites; see mesh-node site list")
     case .telemetryExport:
@@ -231,7 +279,7 @@ extension Problem.Code {
         remedy: "start the receiver, or correct its provider in the mesh's settings")
     case .auditLog:
       Entry(
-        .warning, "The audit log is full or cannot be written.", advice: "Rotate the file, or free its disk.",
+        .warning, "The audit log is full or cannot be written.", advice: "Rotate the file, or free space on its disk.",
         remedy: "rotate the file, or free its disk")
     case .logOutput:
       Entry(
@@ -241,32 +289,40 @@ extension Problem.Code {
     case .addressesExhausted:
       Entry(
         .error, "All virtual addresses are in use, so the names of new services do not resolve.",
-        advice: "Delete ServiceEntries, or names that `mesh-node services absent` lists.")
+        advice:
+          "Delete ServiceEntries. Or list the service names that have no workloads with `mesh-node services absent`, "
+          + "and remove them with `services forget`."
+      )
     case .noEndpoint:
       Entry(
         .error, "A service has no healthy endpoint.",
-        advice: "Start a workload of it. `mesh-node describe service NAME` says why a health check fails.")
+        advice: "Start a workload of that service. `mesh-node describe service NAME` says why a health check fails.")
     case .replicaUnhealthy:
       Entry(
         .warning,
-        "A replica has crashed. Or some replicas of a service that is called fail their health checks, or have done so twice in two minutes.",
+        "A replica has crashed, or some replicas are failing their health checks or have failed them twice in two "
+          + "minutes. Failed health checks are reported only for a service that is receiving calls.",
         advice: "`mesh-node describe service NAME` says why.")
     case .workloadStopped:
       Entry(
-        .error, "A workload has stopped, and others still call its address.",
-        advice: "Start it again. Changing mutual TLS does not help.", remedy: "start it again")
+        .error, "A workload has stopped, and other workloads still call its IP address.",
+        advice:
+          "Start the workload again. Even if the calls are refused for lack of mutual TLS, changing the mutual TLS mode "
+          + "does not help.",
+        remedy: "start it again")
     case .missingDestination:
       Entry(
         .error, "A route leads to a host name or subset that is not defined.",
         advice: "Add the Service, ServiceEntry or subset, or correct the route.", remedy: "define it, or correct the route")
     case .endpointEjected:
       Entry(
-        .warning, "Outlier detection keeps requests from an endpoint.",
+        .warning, "Outlier detection has ejected an endpoint, so the endpoint gets no requests.",
         advice: "Repair the workload. It gets requests again after the ejection time.", remedy: "repair that workload")
     case .serviceFailing:
       Entry(
         .error,
-        "Calls to a service or a part of it [fail, or succeed less often than before](../reference/diagnosis.md). It is a warning while retries hide that.",
+        "Calls to a service or a part of it [fail, or succeed less often than before](../reference/diagnosis.md). "
+          + "While retries hide the failures from the callers, the level is warning.",
         advice: "Follow the message. `mesh-node explain --latest SERVICE` lists the latest failed requests.")
     case .serviceSlow:
       Entry(
@@ -275,7 +331,9 @@ extension Problem.Code {
     case .callsRefused:
       Entry(
         .error,
-        "The mesh refuses calls, because of a policy, a limit or a missing route. For rate limits it is a warning. Clients of a gateway count only if its successes fall.",
+        "The mesh refuses calls, because of a policy, a limit or a missing route. If a rate limit is the cause, the "
+          + "level is warning. Refusals of a gateway's outside clients are reported only if the gateway's successful "
+          + "requests fall, or if the refusals begin right after a configuration change.",
         advice: "If the calls are wanted, change what the message names.")
     case .starting:
       Entry(.notReady, "The node is starting, or waits for the other voters.", advice: "Wait, or start the named nodes.")
@@ -286,19 +344,26 @@ extension Problem.Code {
         .info, "A workload has not been healthy yet, or a module is being loaded.", advice: "Wait, or correct the health check."
       )
     case .busy:
-      Entry(.info, "Nodes are short of CPU, or lose probes, and detect failures later.", advice: "Give the hosts more CPU.")
-    case .trial: Entry(.info, "A change is on trial.", advice: "Wait for the verdict.")
+      Entry(
+        .info, "Nodes are short of CPU, or their gossip probes go unanswered, so they take longer to detect failures.",
+        advice: "Give the hosts more CPU.")
+    case .trial:
+      Entry(
+        .info, "A configuration change is on trial: it is being tried out before it becomes permanent.",
+        advice: "Wait until the trial accepts or rejects the change.")
     case .release: Entry(.info, "A canary release is under way or has failed.", advice: "See `mesh-node rollout status`.")
     case .configuration:
       Entry(
-        .info, "A part of the configuration has no effect, or an application can be reached past its policies.",
+        .info,
+        "A part of the configuration has no effect, or an application can be reached in a way that bypasses its policies.",
         advice: "See `mesh-node analyze`.")
     case .settings:
       Entry(
-        .info, "The cluster file differs from what is in force.",
+        .info, "A node's cluster file differs from the settings that are in force.",
         advice: "Follow the message.")
     case .missingPrivileges:
-      Entry(.info, "The node lacks the capabilities for a gateway VIP.", advice: "See `mesh-node check`.")
+      Entry(
+        .info, "The node lacks the Linux capabilities that it needs to hold a gateway VIP.", advice: "See `mesh-node check`.")
     case .other:
       Entry(.warning, "A node of another version has reported a problem without a known code.", advice: "Follow the message.")
     }
