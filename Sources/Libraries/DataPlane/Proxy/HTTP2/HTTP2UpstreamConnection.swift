@@ -171,6 +171,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
 
   private func settingsArrived() {
     hasSettings = true
+    if phase == .handshake { connected() }
     for request in exchange(&waitingForSettings, with: []) { request.settingsArrived() }
   }
 
@@ -246,12 +247,13 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
         return failed(.connect(.tls(.other, "the server does not speak HTTP/2")))
       }
       worker.counters.shookHandsUpstream(resumed: stream.isResumed)
-      connected()
+      beginSession()
     }
   }
 
-  private func connected() {
-    timer.cancel(on: worker.loop)
+  /// A TLS 1.3 client finishes its handshake first. If a gap then holds up its last message, the server gives up, and nobody knows
+  /// whether the requests behind that message have run. So requests to another node wait for its SETTINGS.
+  private func beginSession() {
     if let registration = registration.take() { worker.loop.deregister(registration) }
     session.events = self
     let carrier = HTTP2Carrier(stream.handOver(), session, for: self, isMesh: isMesh, worker: worker)
@@ -261,9 +263,13 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
       return failed(.connect(.unreachable))
     }
     self.carrier = carrier
-    phase = .ready
     hear()
     if isMesh { watch(carrier.descriptor) }
+    if peer?.isOfNode != true { connected() }
+  }
+
+  private func connected() {
+    phase = .ready
     look(for: .timer)
     for request in exchange(&waiting, with: []) { request.observer?.upstreamConnected(request) }
     if route != nil { ForeignAdmission.recheck(self, in: worker.state) }
@@ -294,12 +300,10 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     look(for: .timer)
   }
 
-  /// Fails the connection, or restarts its timeout if the peer's node is silent: a network gap may use up the whole default timeout.
+  /// Fails the connection, or restarts its timeout if the peer's node has been silent: a network gap may use up the whole default timeout.
   /// A timeout below `ReachLimits.gapMax` is never restarted.
   private func connectTimedOut() {
-    guard exchange(&hasMetSilence, with: false), peer?.reach != .reached, timeout >= ReachLimits.gapMax else {
-      return failed(.connect(.timedOut))
-    }
+    guard exchange(&hasMetSilence, with: false), timeout >= ReachLimits.gapMax else { return failed(.connect(.timedOut)) }
     schedule(timeout)
   }
 
@@ -434,6 +438,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   private func failed(_ reason: UpstreamFailure.Reason) {
     guard phase != .closed else { return }
     if phase == .connecting { peer?.doubt(roundTrip: .zero, on: worker) }
+    if phase == .handshake { carrier?.close() }
     // The peer may have given up on a handshake that a gap has held up, so the calls get a new connection.
     let isHeldUpHandshake = hasMetSilence && !isReady && reason != .connect(.timedOut)
     if isHeldUpHandshake, peer?.reach != .lost {
