@@ -131,6 +131,11 @@ public struct WorkloadFacts: Sendable, Hashable {
     site.map { "\(node).\($0)/\(service ?? "")" } ?? node.string
   }
 
+  /// Reads the `keyPlace` of a key.
+  package static func place(inKey key: [UInt8]) -> String? {
+    key.lastIndex(of: ASCII.at).map { String(decoding: key[($0 + 1)...], as: UTF8.self) }
+  }
+
   public init(
     name: String, namespace: String, node: NodeName, serviceAccount: String, principal: String, app: String, version: String,
     canonicalService: String, canonicalRevision: String, labels: [String: String]

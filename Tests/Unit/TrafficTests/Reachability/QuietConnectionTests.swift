@@ -7,7 +7,6 @@ import Testing
 /// An end of a connection on which no call waits: an idle tunnel, or any connection at the server's node.
 private struct QuietEnd {
   var patience: (Duration) -> Duration = { _ in .seconds(15) }
-  var roundTrip: Duration = .milliseconds(1)
   /// When the kernel has no answer to its keepalives.
   var cut: Range<Duration> = .zero ..< .zero
   var answersPings = true
@@ -26,7 +25,9 @@ private struct QuietEnd {
         peerStates.removeFirst()
       }
       let silence: Duration? = cut.contains(time) ? time - cut.lowerBound : nil
-      let line = ConnectionReach.Line(roundTrip: roundTrip, unanswered: silence, sinceAcknowledgement: silence ?? .zero)
+      let line = ConnectionReach.Line(
+        roundTrip: .milliseconds(1), unansweredKeepAlives: silence.map { Int($0.inSeconds) + 1 } ?? 0,
+        sinceAcknowledgement: silence ?? .zero)
       let limit = patience(time)
       let verdict = connection.check(at: .zero + time, heardAt: heardAt, isAwaited: false, patience: { limit }, line: { line })
       if verdict.reach == .lost { return time }
@@ -97,15 +98,6 @@ private struct QuietEnd {
       $0.peerStates = [(.seconds(11), .silent, false), (.seconds(20), .reached, true)]
     }
     #expect((24..<26).contains(try #require(ended)))
-  }
-
-  @Test func `a long line waits for the first retransmission after the longest gap`() {
-    // With 300 ms for the first pause, TCP retransmits after 9.3 and 18.9 s.
-    let ended = seconds {
-      $0.roundTrip = .milliseconds(100)
-      $0.cut = .seconds(10) ..< .milliseconds(28_900)
-    }
-    #expect(ended == nil)
   }
 
   @Test func `keepalive settings shorten the patience, and only pings lengthen it`() {

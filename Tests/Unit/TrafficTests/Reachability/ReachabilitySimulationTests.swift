@@ -146,6 +146,23 @@ private struct Line {
     #expect(all.map(\.moved).reduce(0, +) * 100 < all.map(\.calls).reduce(0, +))
   }
 
+  @Test(arguments: [false, true]) func `gossip overrules failed probes only for a new process`(isNewProcess: Bool) {
+    var peer = PeerReachability()
+    _ = peer.handle(.doubt(roundTrip: .zero), at: .zero)
+    _ = peer.handle(.gossip(isLive: false, isNewProcess: false), at: .zero + .seconds(1))
+    let probes = peer.handle(.gossip(isLive: true, isNewProcess: isNewProcess), at: .zero + .seconds(8))
+    #expect(probes != isNewProcess && peer.reach == (isNewProcess ? .reached : .silent))
+    _ = peer.handle(.probeAnswered(roundTrip: .zero), at: .zero + .seconds(8))
+    #expect(peer.reach == .reached)
+  }
+
+  @Test func `gossip alone brings back a peer that was never probed`() {
+    var peer = PeerReachability()
+    _ = peer.handle(.gossip(isLive: false, isNewProcess: false), at: .zero)
+    _ = peer.handle(.gossip(isLive: true, isNewProcess: false), at: .zero + .seconds(8))
+    #expect(peer.reach == .reached)
+  }
+
   @Test func `a node that stood still does not blame its peer`() {
     let all = lines(for: 40) {
       $0.roundTrip = .milliseconds(300)

@@ -30,7 +30,8 @@ extension Socket {
     public let roundTrip: Duration
     /// The keepalives and window probes since the peer's last acknowledgement.
     public let unansweredProbes: Int
-    public let isRetransmitting: Bool
+    /// The longest time that can have passed since the kernel last tried to retransmit; nil unless it is retransmitting.
+    public let sinceRetransmission: Duration?
     public let sinceAcknowledgement: Duration
   }
 
@@ -39,9 +40,12 @@ extension Socket {
     var info = tcp_info()
     var length = socklen_t(MemoryLayout<tcp_info>.size)
     _ = getsockopt(descriptor, Int32(IPPROTO_TCP), TCP_INFO, &info, &length)
+    // A retransmission that finds no route sends nothing. The kernel tries after each pause, and its timers run up to an eighth late.
+    let sinceTry: Duration = min(.milliseconds(info.tcpi_last_data_sent), .microseconds(info.tcpi_rto) * 5 / 4)
     return Liveness(
       roundTrip: .microseconds(info.tcpi_rtt), unansweredProbes: Int(info.tcpi_probes),
-      isRetransmitting: info.tcpi_retransmits > 0, sinceAcknowledgement: .milliseconds(info.tcpi_last_ack_recv))
+      sinceRetransmission: info.tcpi_retransmits > 0 ? sinceTry : nil,
+      sinceAcknowledgement: .milliseconds(info.tcpi_last_ack_recv))
   }
 
   /// The bytes that the peer's kernel has not confirmed.

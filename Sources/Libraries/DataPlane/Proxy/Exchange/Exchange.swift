@@ -207,12 +207,14 @@ final class Exchange: UpstreamObserver, TimerHandler {
     guard let value = lend(&head.headers, to: { $0.value(.meshSource) }) else { return nil }
     let generation = state.generation
     if let known = lend(&head.headers, to: { caller.cache.source(named: value, in: $0.bytes, of: generation) }) { return known }
-    guard let index = snapshot.workloads.index(ofKey: head.headers.copy(value)),
+    let key: [UInt8] = head.headers.copy(value)
+    if peer.claimedNode == nil { peer.claimedNode = WorkloadFacts.place(inKey: key) }
+    guard let index = snapshot.workloads.index(ofKey: key),
       snapshot.workloads[index].principal == peer.identity.description || isRenamed(snapshot.workloads[index], peer)
     else {
       return nil
     }
-    caller.cache.lastSource = (state.generation, head.headers.copy(value), index)
+    caller.cache.lastSource = (state.generation, key, index)
     return index
   }
 

@@ -47,15 +47,9 @@ final class CallerWatch: TimerHandler {
   func timerFired(_ token: TimerToken) {
     guard token == timer else { return }
     timer = .none
-    if !watch.isOfNode { watch.hosts = callerHosts }
+    if !watch.isOfNode { watch.host = connection.caller.peer?.claimedNode.flatMap(worker.shared.peerTable.host) }
     _ = updatePeerState()
     check()
-  }
-
-  /// The addresses of the caller's node, which its requests show.
-  private var callerHosts: [String] {
-    guard let call = connection.anyExchange, let source = call.peers.source else { return [] }
-    return call.snapshot.workloads[source].nodeAddresses
   }
 
   /// Tells the watch of bytes that the caller has sent since the last update, and of the state of the caller's node.

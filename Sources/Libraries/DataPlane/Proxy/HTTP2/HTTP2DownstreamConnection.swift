@@ -116,7 +116,7 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
 
   // MARK: A silent caller
 
-  /// An open exchange that identifies the caller. Any will do, since all requests of a connection between nodes come from one workload.
+  /// An open exchange that shows what is called. Any will do, since a connection between nodes leads to one port of one workload.
   var anyExchange: Exchange? { requests.first?.exchange }
 
   func followPeer() { callerWatch?.followPeer() }

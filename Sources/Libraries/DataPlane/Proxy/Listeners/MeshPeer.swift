@@ -10,6 +10,9 @@ final class MeshPeer {
   let certificateHash: String
   /// Whether the peer belongs to another site or trust domain.
   let isForeign: Bool
+  /// The caller's node, as the first request names it, often before the registry has the calling workload. It is not verified,
+  /// so it only tells when to ask whether this connection still works.
+  var claimedNode: String?
   private var lastTarget: (generation: UInt64, target: InboundTarget?)?
 
   init(identity: SPIFFEID, serverName: [UInt8], certificateHash: String, isForeign: Bool) {

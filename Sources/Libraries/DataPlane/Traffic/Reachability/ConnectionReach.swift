@@ -21,12 +21,25 @@ public struct ConnectionReach: Sendable {
     let roundTrip: Duration
     /// A lower bound on how long the connection's keepalives or retransmissions have been unanswered; nil if none is outstanding.
     let unanswered: Duration?
+    /// How long ago the kernel sent a packet that has had time enough for an answer, and has got none.
+    let sinceFailedTry: Duration?
     let sinceAcknowledgement: Duration
 
-    public init(roundTrip: Duration, unanswered: Duration? = nil, sinceAcknowledgement: Duration = .zero) {
+    /// - Parameter sinceRetransmission: nil unless the latest retransmission is unanswered.
+    public init(
+      roundTrip: Duration, unansweredKeepAlives: Int = 0, sinceRetransmission: Duration? = nil,
+      sinceAcknowledgement: Duration = .zero
+    ) {
       self.roundTrip = roundTrip
-      self.unanswered = unanswered
       self.sinceAcknowledgement = sinceAcknowledgement
+      let isUnanswered: Bool = unansweredKeepAlives > 0 || sinceRetransmission != nil
+      unanswered = isUnanswered ? ReachLimits.keepAliveInterval * max(0, unansweredKeepAlives - 1) : nil
+      if let sinceRetransmission {
+        sinceFailedTry = sinceRetransmission >= ReachLimits.proofIfLost ? sinceRetransmission : nil
+      } else {
+        // The latest keepalive may have left just now, so the one before it counts.
+        sinceFailedTry = unansweredKeepAlives > 1 ? ReachLimits.keepAliveInterval * 2 : nil
+      }
     }
   }
 
@@ -41,6 +54,8 @@ public struct ConnectionReach: Sendable {
   /// When the SYN or the PING was sent that has had no answer.
   private var askedAt: Instant?
   private var unacknowledgedSince: Instant?
+  /// When the peer last came back. If it has fallen silent again since, when the longest such gap would end.
+  private var gapEndsAt: Instant = .zero
   /// The next check is due within `shortestInterval`, so a new call need not bring it forward.
   private var isCheckNear: Bool = true
   private var checkDueAt: Instant?
@@ -63,15 +78,16 @@ public struct ConnectionReach: Sendable {
     return exchange(&isCheckNear, with: true) ? nil : shortestInterval
   }
 
-  /// Applies a change of the peer's reachability. When the peer returns, the silence is timed from now, and the owner must send a PING.
+  /// Applies a change of the peer's reachability. When the peer returns, the owner must send a PING.
   public mutating func follow(_ new: Reach, isNewProcess: Bool, at now: Instant) {
+    if awaitsProofOfReturn { gapEndsAt = now + ReachLimits.gapMax }
     peer = new
     peerLostAt = new == .lost ? now : nil
     peerReturn = nil
     guard new == .reached else { return }
     peerReturn = isNewProcess ? .newProcess : .sameProcess
     askedAt = now
-    unacknowledgedSince = now
+    gapEndsAt = now
   }
 
   /// Stops the checks until the next `noteCall`, because the connection carries nothing.
@@ -111,15 +127,26 @@ public struct ConnectionReach: Sendable {
     }
     let line = line()
     guard let silence = silence(on: line, at: now) else { return verdict }
-    let overdue = silence - line.roundTrip
+    // A peer that has just come back is not late for what it missed.
+    let overdue = (peerReturn == nil ? silence : min(silence, now - (askedAt ?? now))) - line.roundTrip
     let longestPause = isAwaited ? ReachLimits.awaitedProbeInterval : ReachLimits.silentProbeInterval
     verdict.isLate = overdue >= ReachLimits.probeInterval
     verdict.again = min(max(overdue / 4, ReachLimits.probeInterval), longestPause)
     let isSuspected = peer != .reached || peerReturn != nil
     if overdue >= (isSuspected ? ReachLimits.proofIfSilent : ReachLimits.stalledAfter) { verdict.reach = .silent }
     verdict.sharesLoss = peerLostAt.map { heardAt <= $0 } ?? false
-    let limit = isPeerOverdue && verdict.sharesLoss ? ReachLimits.proofIfLost : ownLimit(on: line, patience)
-    if let limit, overdue >= limit { verdict.reach = .lost }
+    let isLost: Bool =
+      if isPeerOverdue && verdict.sharesLoss {
+        overdue >= ReachLimits.proofIfLost
+      } else if peerReturn == .newProcess {
+        // A firewall on the restarted host may drop this connection's packets, so that no reset ever comes.
+        overdue >= ReachLimits.proofIfRestarted
+      } else if let patience = patience() {
+        silence - line.roundTrip >= max(patience, ReachLimits.lostAfter) && !mayResume(line, at: now)
+      } else {
+        false
+      }
+    if isLost { verdict.reach = .lost }
     return verdict
   }
 
@@ -139,10 +166,12 @@ public struct ConnectionReach: Sendable {
     return [askedAt, unacknowledgedSince].compactMap { $0.map { now - $0 } }.max()
   }
 
-  /// The silence of the connection itself that ends it.
-  private func ownLimit(on line: Line, _ patience: () -> Duration?) -> Duration? {
-    // A firewall on the restarted host may drop this connection's packets, so that no reset ever comes.
-    if peerReturn == .newProcess { return ReachLimits.proofIfRestarted }
-    return patience().map { max($0, ReachLimits.lostAfter, ReachLimits.resumption(afterGapAt: line.roundTrip)) }
+  /// Before Linux 6.15, TCP doubles its pauses without a useful bound, so a connection stays silent long after a gap. It is
+  /// therefore kept until the kernel has tried in vain after the gap's end. Gossip may report a return by way of other nodes,
+  /// so a return earns the connection only that one try, and not its whole patience again.
+  private func mayResume(_ line: Line, at now: Instant) -> Bool {
+    guard let unacknowledgedSince else { return false }
+    guard let sinceFailedTry = line.sinceFailedTry else { return true }
+    return now - max(unacknowledgedSince + ReachLimits.gapMax, gapEndsAt) < sinceFailedTry
   }
 }

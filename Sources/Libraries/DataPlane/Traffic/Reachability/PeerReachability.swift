@@ -20,8 +20,8 @@ public struct PeerReachability: Sendable {
     case traffic
     case probeAnswered(roundTrip: Duration)
     case probeRefused
-    /// Gossip says whether the peer runs.
-    case gossip(isLive: Bool)
+    /// Gossip says whether the peer runs, and whether it has restarted since it fell silent.
+    case gossip(isLive: Bool, isNewProcess: Bool)
     case tick
   }
 
@@ -57,11 +57,12 @@ public struct PeerReachability: Sendable {
       roundTrip = measured
       recover(at: now)
     case .probeRefused: if silentSince != nil { reach = max(reach, .silent) }
-    case .gossip(let isNowLive):
+    case .gossip(let isNowLive, let isNewProcess):
       guard isLive != isNowLive else { break }
       isLive = isNowLive
       if isLive {
-        recover(at: now)
+        // Gossip may come by way of other nodes, so it cannot overrule failed probes. A new process may have another port.
+        if unansweredProbes == 0 || isNewProcess { recover(at: now) } else { nextProbe = now }
         returnedAt = now
       } else {
         silentSince = silentSince ?? now

@@ -35,12 +35,4 @@ public enum ReachLimits {
   public static let refutationsMax: UInt64 = 1000
   /// After this long without data, a connection is stalled even if probes succeed, as when a firewall drops its state.
   static let stalledAfter: Duration = .seconds(3)
-
-  /// How long a connection may be silent because of the longest gap. Before Linux 6.15, TCP doubles each pause without a useful bound.
-  static func resumption(afterGapAt roundTrip: Duration) -> Duration {
-    let firstPause = roundTrip + .milliseconds(200)
-    var retransmission = firstPause
-    while retransmission < gapMax { retransmission = retransmission * 2 + firstPause }
-    return retransmission + proofIfLost
-  }
 }

@@ -67,8 +67,14 @@ public final class PeerTable: Sendable {
       for (host, member) in members { state.peers[host]?.note(incarnation: member.incarnation, at: now) }
       return members.filter { state.peers[$0.key]?.reachability.isLive != $0.value.isLive }
     }
-    for (host, member) in changed { feed(.gossip(isLive: member.isLive), for: host) }
+    for (host, member) in changed {
+      let silentSince: Instant = state.withLock { $0.peers[host]?.reachability.silentSince } ?? now
+      feed(.gossip(isLive: member.isLive, isNewProcess: hasRestarted(host, since: silentSince)), for: host)
+    }
   }
+
+  /// The address under which the node of this name is kept.
+  func host(ofNode name: String) -> String? { state.withLock { $0.peers.first { $0.value.name.string == name }?.key } }
 
   /// Whether gossip has shown a new process at this address since then.
   func hasRestarted(_ host: String, since moment: Instant) -> Bool {

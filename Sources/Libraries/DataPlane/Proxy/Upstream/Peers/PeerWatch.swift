@@ -7,8 +7,8 @@ import Traffic
 /// The caller's end also reports late responses to the `PeerTable`.
 struct PeerWatch {
   var connection: ConnectionReach
-  /// The addresses of the peer's node; none if the peer is a workload's own Envoy or gRPC server.
-  var hosts: [String] = []
+  /// The address of the peer's node; nil if the peer is a workload's own Envoy or gRPC server.
+  var host: String?
   /// Where to probe the peer. The server's end has no probes sent, since a node may call others that cannot call it.
   private var meshPort: SocketAddress?
   private var silentSince: Instant = .zero
@@ -17,7 +17,7 @@ struct PeerWatch {
 
   init(calling route: Endpoint.MeshRoute, at address: SocketAddress, on worker: Worker) {
     connection = ConnectionReach(connectingAt: worker.loop.now, toleratesPings: route.isOfNode)
-    hosts = route.isOfNode ? [route.address] : []
+    host = route.isOfNode ? route.address : nil
     meshPort = address
     _ = follow(on: worker)
   }
@@ -29,25 +29,26 @@ struct PeerWatch {
 
   /// The peer's state, as of the last `follow`.
   var reach: Reach { connection.peer }
-  var isOfNode: Bool { !hosts.isEmpty }
+  var isOfNode: Bool { host != nil }
 
   /// Returns whether the peer's state has changed.
   mutating func follow(on worker: Worker) -> Bool {
-    let newReach = hosts.lazy.compactMap { worker.state.unreachedPeers[$0] }.first ?? .reached
+    guard let host else { return false }
+    let newReach = worker.state.unreachedPeers[host] ?? .reached
     guard newReach != reach else { return false }
     if reach == .reached { silentSince = worker.loop.now }
-    let isNewProcess = hosts.contains { worker.shared.peerTable.hasRestarted($0, since: silentSince) }
+    let isNewProcess = worker.shared.peerTable.hasRestarted(host, since: silentSince)
     connection.follow(newReach, isNewProcess: isNewProcess, at: worker.loop.now)
     return true
   }
 
   @inline(__always) mutating func hear(on worker: Worker) {
     connection.hear()
-    if exchange(&isDoubting, with: false), let host = hosts.first { worker.shared.peerTable.feed(.traffic, for: host) }
+    if exchange(&isDoubting, with: false), let host { worker.shared.peerTable.feed(.traffic, for: host) }
   }
 
   mutating func doubt(roundTrip: Duration, on worker: Worker) {
-    guard let meshPort, let host = hosts.first else { return }
+    guard let meshPort, let host else { return }
     isDoubting = true
     worker.shared.peerTable.doubt(host, at: meshPort, roundTrip: roundTrip)
   }
@@ -59,10 +60,9 @@ struct PeerWatch {
     let verdict = connection.check(at: worker.loop.now, heardAt: heardAt, isAwaited: isAwaited, patience: patience) {
       let known = Socket.liveness(of: descriptor)
       roundTrip = known.roundTrip
-      let isUnanswered = known.unansweredProbes > 0 || known.isRetransmitting
-      let probing = ReachLimits.keepAliveInterval * max(0, known.unansweredProbes - 1)
       return ConnectionReach.Line(
-        roundTrip: roundTrip, unanswered: isUnanswered ? probing : nil, sinceAcknowledgement: known.sinceAcknowledgement)
+        roundTrip: roundTrip, unansweredKeepAlives: known.unansweredProbes, sinceRetransmission: known.sinceRetransmission,
+        sinceAcknowledgement: known.sinceAcknowledgement)
     }
     if verdict.isLate { doubt(roundTrip: roundTrip, on: worker) }
     return verdict
