@@ -34,8 +34,8 @@ class Call:
     # Of a connection: its server, and what that has noted at its end.
     server: str = None
     server_end: dict = None
-    # Of a lasting connection: when its client last received a line.
-    heard: float = NEVER
+    # Of a lasting connection: when its client received lines.
+    heard: list = dataclasses.field(default_factory=list)
 
     @property
     def host(self):
@@ -86,7 +86,7 @@ def read_calls(folder, origin):
     for note in notes["opened"]:
         calls[note["id"]].server, calls[note["id"]].server_end = note["server"], server_ends.get(note["side"])
     for note in notes["heard"]:
-        calls[note["id"]].heard = note["at"]
+        calls[note["id"]].heard.append(note["at"])
     # A journal that is being written may have an execution whose call was not yet in the other.
     for note in sorted((note for note in notes["ran"] if note["id"] in calls), key=lambda note: note["at"]):
         calls[note["id"]].runs.append(note)
@@ -206,7 +206,8 @@ class Judge:
     def stall_before_loss(self, call):
         """TCP may not have resumed after the last gap when the host is lost. The silence then counts from the last line on that way."""
         chatty = (other for other in self.calls if other.mode == "chatty")
-        heard = [other.heard for other in chatty if (other.client, other.server) == (call.client, call.server)]
+        heard = [max((at for at in other.heard if at <= self.times.lost), default=NEVER)
+                 for other in chatty if (other.client, other.server) == (call.client, call.server)]
         return max(0, self.times.lost - EARLY - min(heard, default=NEVER))
 
     def due(self, call, host):

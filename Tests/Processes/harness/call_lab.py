@@ -4,8 +4,10 @@ import contextlib
 import os
 import pathlib
 import signal
+import socket
 import subprocess
 import sys
+import threading
 import time
 
 from call_judge import LATE, Judge, Times, read_calls
@@ -17,15 +19,30 @@ from paths import APPS
 
 CLIENTS = ("n1", "n2", "direct")
 LASTING_CONNECTIONS = 12
-# TCP may take this long to resume after a gap, so an earlier fault would only lengthen that gap.
-RECOVERY_SECONDS = 3
+TCP_RTO_MAX_MS = 44
 FIREWALL_MEMORY_SECONDS = 9
+# Gossip stops for long enough that a node is declared dead, and the node is back before it would count as lost.
+FLAP_DOWN_SECONDS, FLAP_UP_SECONDS = 5, 5
+HANDSHAKES_SECONDS = 0.5
 SHOWN = 5
 
 
+def seconds_to_resume():
+    """TCP may take this long to resume after a gap, so an earlier fault would only lengthen that gap. Linux 6.15 lets the nodes bound it."""
+    with socket.socket() as trial, contextlib.suppress(OSError):
+        trial.setsockopt(socket.IPPROTO_TCP, TCP_RTO_MAX_MS, 3000)
+        return 3
+    return 15
+
+
 def family(pid):
-    children = " ".join(path.read_text() for path in pathlib.Path(f"/proc/{pid}/task").glob("*/children"))
-    return [pid, *(member for child in children.split() for member in family(int(child)))]
+    """A thread or a child may end while they are listed. That must not spare the others."""
+    children = []
+    with contextlib.suppress(OSError):
+        for thread in os.listdir(f"/proc/{pid}/task"):
+            with contextlib.suppress(OSError):
+                children += pathlib.Path(f"/proc/{pid}/task/{thread}/children").read_text().split()
+    return [pid, *(member for child in children for member in family(int(child)))]
 
 
 class CallLab(LostHostLab):
@@ -74,11 +91,15 @@ class CallLab(LostHostLab):
             self.serve(node, "v2" if node == "n2" else "v1")
         self.await_whole()
         self.apply(*self.scene.objects())
-        for client in CLIENTS:
-            self.start_client(client)
-        eventually(lambda: sum(bool(call.is_lasting and (call.server or call.error)) for call in self.judge().calls) == LASTING_CONNECTIONS * len(CLIENTS),
-                   "the lasting connections are open", 120)
+        # The registry travels on the links.
+        with self.cluster_cut("n3", protocols=[socket.IPPROTO_TCP] if self.scene.has_late_registry else []):
+            for client in CLIENTS:
+                self.start_client(client)
+            eventually(self.are_lasting_connections_open, "the lasting connections are open", 120)
         self.await_recovery(1)
+
+    def are_lasting_connections_open(self):
+        return sum(bool(call.is_lasting and (call.server or call.error)) for call in self.judge().calls) == LASTING_CONNECTIONS * len(CLIENTS)
 
     def serve(self, node, version="v1"):
         self.servers_running.add(node)
@@ -103,8 +124,8 @@ class CallLab(LostHostLab):
         for node in self.addresses:
             eventually(lambda: healthy(node) == self.servers_running, f"{node} reaches all instances", 120)
 
-    def await_recovery(self, seconds=RECOVERY_SECONDS):
-        time.sleep(seconds)
+    def await_recovery(self, seconds=None):
+        time.sleep(seconds or seconds_to_resume())
         self.await_whole()
 
     # Faults
@@ -113,10 +134,9 @@ class CallLab(LostHostLab):
         names = [node] if is_node_alone else self.programs_of(node) + (["client-direct"] if node == "n1" else [])
         roots = [self.processes[name].pid for name in names if name in self.processes and self.processes[name].poll() is None]
         for root in roots + self.successors.get(node, []):
-            with contextlib.suppress(OSError):
-                for pid in family(root):
-                    with contextlib.suppress(ProcessLookupError):
-                        os.kill(pid, number)
+            for pid in family(root):
+                with contextlib.suppress(ProcessLookupError):
+                    os.kill(pid, number)
         if number == signal.SIGKILL:
             self.successors.pop(node, None)
 
@@ -126,6 +146,17 @@ class CallLab(LostHostLab):
         if fault.kind == "cut":
             with self.cut(*fault.hosts):
                 yield
+        elif fault.kind == "cut in handshakes":
+            # A new process opens new connections.
+            self.switch.held_handshakes = set()
+            reload = self.spawn("reload", [*self.prefix(node), *self.command_line(node, "reload")])
+            eventually(lambda: self.switch.held_handshakes, "a handshake is under way", 120)
+            time.sleep(HANDSHAKES_SECONDS)
+            with self.cut(*fault.hosts):
+                yield
+                self.switch.held_handshakes = None
+            reload.wait(120)
+            self.successors.setdefault(node, []).append(self.pid(node))
         elif fault.kind == "freeze":
             self.signal_host(node, signal.SIGSTOP)
             yield
@@ -153,9 +184,24 @@ class CallLab(LostHostLab):
             if node in self.servers_running:
                 self.serve(node)
 
+    @contextlib.contextmanager
+    def flapping_gossip(self):
+        def flap():
+            while not is_over.wait(FLAP_UP_SECONDS):
+                with self.cluster_cut("n1", "n2"):
+                    is_over.wait(FLAP_DOWN_SECONDS)
+
+        is_over, thread = threading.Event(), threading.Thread(target=flap)
+        thread.start()
+        try:
+            yield
+        finally:
+            is_over.set()
+            thread.join()
+
     def lose(self, loss):
         self.times.lost = self.now()
-        with self.fault(loss):
+        with self.fault(loss), self.flapping_gossip() if self.scene.has_flapping_gossip else contextlib.nullcontext():
             if self.scene.replacement:
                 time.sleep(self.scene.replacement)
                 self.times.replaced = self.now()

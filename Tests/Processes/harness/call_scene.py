@@ -67,6 +67,10 @@ class Scene:
     loss: Fault = None
     # A further instance starts so many seconds into the loss.
     replacement: float = None
+    # The clients open their lasting connections before n3 has heard of their workloads.
+    has_late_registry: bool = False
+    # While two hosts are cut off from each other, the third one passes their gossip on only now and then.
+    has_flapping_gossip: bool = False
 
     @property
     def route(self):
@@ -87,6 +91,8 @@ class Scene:
     def __str__(self):
         faults = [*map(str, self.hiccups), *([f"then {self.loss}"] if self.loss else [])]
         faults += [f"a replacement after {self.replacement} s"] if self.replacement else []
+        faults += ["flapping gossip"] if self.has_flapping_gossip else []
+        faults[:0] = ["a late registry"] if self.has_late_registry else []
         ways = ", ".join(f"{host} {way}" for host, way in self.ways.items())
         return f"seed {self.seed}: route '{self.route_name}' to {' and '.join(self.servers)}; {ways}; {', '.join(faults)}"
 
@@ -121,6 +127,12 @@ def draw_hiccup(chance, route):
     return Fault(kind, chance.choice(places), 0 if kind == "reload" else seconds)
 
 
+def in_handshakes(hiccup):
+    """The longest cut of a caller's host may begin in the midst of its handshakes, which are held for a moment before."""
+    is_suited = hiccup.kind == "cut" and hiccup.seconds == 10 and hiccup.hosts[0] != "n3"
+    return Fault("cut in handshakes", hiccup.hosts, 9) if is_suited else hiccup
+
+
 def draw_loss(chance):
     kind, hosts = chance.choice((
         ("kill -9", ("n3",)), ("kill -9", ("n1",)), ("power cut", ("n3",)), ("power cut", ("n1",)), ("power cut", ("n1",)),
@@ -137,5 +149,7 @@ def draw(seed):
     scene = Scene(seed, name, servers, {host: chance.choice(WAYS) for host in ("n1", "n2")}, tuple(draw_hiccup(chance, route) for _ in range(2)),
                   draw_loss(chance) if chance.random() < 0.65 else None)
     if scene.loss and scene.loss.seconds >= 20 and not scene.has_second_instance and scene.loss.hosts != (scene.replacement_host,):
-        return dataclasses.replace(scene, replacement=chance.choice((None, 3, 18)))
-    return scene
+        scene = dataclasses.replace(scene, replacement=chance.choice((None, 3, 18)))
+    is_partial_cut = scene.loss is not None and len(scene.loss.hosts) == 2
+    scene = dataclasses.replace(scene, has_late_registry=chance.random() < 0.4, has_flapping_gossip=is_partial_cut and chance.random() < 0.5)
+    return dataclasses.replace(scene, hiccups=tuple(in_handshakes(hiccup) if chance.random() < 0.5 else hiccup for hiccup in scene.hiccups))

@@ -26,9 +26,15 @@ from site_network import TUN_WITHOUT_HEADER, TUNSETIFF, inside, shell
 
 NETWORK = "192.0.2"
 SYN = 0x02
+MESH_PORT, CLUSTER_PORT = (port.to_bytes(2, "big") for port in (15008, 15010))
+TLS_HANDSHAKE = b"\x16\x03\x03"
 PORTS = {"many": 9000, "single": 9100}
 APP = [sys.executable, str(APPS / "lost_host_app.py")]
 WAYS = {"proxy": [], "captured": ["--capture", "private"]}
+
+
+def host_numbers(nodes):
+    return frozenset(int(node[1:]) for node in nodes)
 
 
 class Switch(threading.Thread):
@@ -37,6 +43,11 @@ class Switch(threading.Thread):
     def __init__(self):
         super().__init__(daemon=True)
         self.devices, self.cuts, self.loss, self.delay, self.is_over = {}, set(), 0, 0, False
+        # Pairs of hosts and an IP protocol. Such a cut stops only the cluster port: links by TCP, and gossip by UDP.
+        self.cluster_cuts = set()
+        # While this is a set, it gets the client's end of each connection between nodes whose ServerHello passes. The client's
+        # further packets are dropped, so that the client has finished its handshake and the server has not.
+        self.held_handshakes = None
         # As a stateful firewall, it forgets a TCP connection that is idle for `memory` seconds, and drops all its further packets.
         self.memory, self.last_packets, self.forgotten = math.inf, {}, set()
 
@@ -56,6 +67,18 @@ class Switch(threading.Thread):
         self.last_packets[flow] = now
         return flow not in self.forgotten
 
+    def is_cut(self, packet, ends):
+        is_of_cluster = CLUSTER_PORT in (packet[20:22], packet[22:24])
+        cluster_cuts = [hosts for hosts, protocol in self.cluster_cuts if is_of_cluster and protocol == packet[9]]
+        return any(cut <= ends for cut in (*self.cuts, *cluster_cuts))
+
+    def is_held(self, packet):
+        if (held := self.held_handshakes) is None or packet[9] != socket.IPPROTO_TCP:
+            return False
+        if packet[20:22] == MESH_PORT and packet[20 + packet[32] // 16 * 4:].startswith(TLS_HANDSHAKE):
+            held.add(packet[16:20] + packet[22:24])
+        return packet[12:16] + packet[20:22] in held
+
     def run(self):
         under_way, chance = collections.deque(), random.Random(1)
         while not self.is_over:
@@ -63,8 +86,8 @@ class Switch(threading.Thread):
             for device in select.select(list(self.devices.values()), [], [], wait)[0]:
                 packet = os.read(device, 65536)
                 ends = {packet[15], packet[19]}
-                has_way = packet[0] >> 4 == 4 and ends <= set(self.devices) and not any(cut <= ends for cut in self.cuts)
-                if has_way and self.is_remembered(packet) and chance.random() >= self.loss:
+                has_way = packet[0] >> 4 == 4 and ends <= set(self.devices) and not self.is_cut(packet, ends)
+                if has_way and not self.is_held(packet) and self.is_remembered(packet) and chance.random() >= self.loss:
                     under_way.append((time.monotonic() + self.delay, self.devices[packet[19]], packet))
             while under_way and under_way[0][0] <= time.monotonic():
                 os.write(*under_way.popleft()[1:])
@@ -139,11 +162,20 @@ class LostHostLab(Mesh):
     @contextlib.contextmanager
     def cut(self, *nodes):
         """Between two nodes, or all around one."""
-        self.switch.cuts = {frozenset(int(node[1:]) for node in nodes)}
+        self.switch.cuts = {host_numbers(nodes)}
         try:
             yield
         finally:
             self.switch.cuts = set()
+
+    @contextlib.contextmanager
+    def cluster_cut(self, *nodes, protocols=(socket.IPPROTO_TCP, socket.IPPROTO_UDP)):
+        """Like `cut`, but calls pass."""
+        self.switch.cluster_cuts = {(host_numbers(nodes), protocol) for protocol in protocols}
+        try:
+            yield
+        finally:
+            self.switch.cluster_cuts = set()
 
     @contextlib.contextmanager
     def power_loss(self):

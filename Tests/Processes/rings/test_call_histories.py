@@ -13,13 +13,14 @@ from call_scene import draw
 from violations import seeds_of
 
 # Together they have each route, way in and kind of fault, except for a loss of 150 s.
-FIXED = "131,192,220,479,506,794,797,812,840,844,888,899"
+FIXED = "131,192,220,277,479,506,794,797,812,840,844,888,899"
 AT_ONCE = 6
 
 
 @pytest.fixture(scope="module")
 def reports(request, mesh_node, own_host):
     """The scenes mostly wait, so several play at once, the longest first."""
+    needs.programs("nft")
     needs.xds_packages()
     seeds = [item.callspec.params["seed"] for item in request.session.items if item.module is request.module]
     seeds.sort(key=lambda seed: -(draw(seed).loss.seconds if draw(seed).loss else 0))
