@@ -6,7 +6,7 @@ import pytest
 from expose_lab import HOSTS, INSIDE, ISSUER, OUTSIDE, SECURE_PORT, ExposeLab, name_of, wildcard_of_team
 from guard_lab import AT_GATEWAY, ISTIO_PORT, api_gateway, gateway, http_route, login, made, routes, rule, target, to, under
 from mesh import eventually
-from objects import stream
+from objects import document, stream
 from violations import Violations
 
 A = HOSTS[0]
@@ -272,6 +272,34 @@ def test_a_certificate_for_another_name_is_reported(lab):
     for command in ("analyze", "top", "check"):
         eventually(lambda command=command: words in " ".join(lab.outcome(command)[1].split()), f"{command} names it", 60)
     assert "other.test" in lab.command("certificates")
+
+
+def tls_server(**tls):
+    server = {"port": {"number": SECURE_PORT, "name": "https", "protocol": "HTTPS"}, "hosts": [A], "tls": {"mode": "SIMPLE", **tls}}
+    return made("Gateway", "istio-system/front", {"selector": {"istio": "ingressgateway"}, "servers": [server]})
+
+
+def tls_ingress(secret):
+    rules = [{"host": A, "http": {"paths": [{"path": "/", "pathType": "Prefix", "backend": {"service": {"name": "site", "port": {"number": 9001}}}}]}}]
+    spec = {"ingressClassName": "istio", "tls": [{"hosts": [A], "secretName": secret}], "rules": rules}
+    return document("Ingress", "front", spec, "istio-system", "networking.k8s.io/v1")
+
+
+USERS_OF_A_SECRET = {
+    "credentialName": tls_server(credentialName="front"),
+    "credentialNames": tls_server(credentialNames=["front"]),
+    "Ingress": tls_ingress("front"),
+}
+
+
+@pytest.mark.parametrize("user", USERS_OF_A_SECRET)
+def test_a_changed_secret_is_checked_for_whatever_uses_it(lab, user):
+    def secret(values):
+        return {**made("Secret", "istio-system/front"), "stringData": values}
+
+    with lab.applied(secret(lab.certificate(A)), USERS_OF_A_SECRET[user]):
+        assert f"it is for other.test and not for {A}" in lab.apply(secret(lab.certificate("other.test")))
+        assert "the Secret istio-system/front cannot be used" in lab.apply(secret({**lab.certificate(A), "tls.crt": "no certificate"}))
 
 
 def test_a_hardened_cluster_deletes_no_route_from_under_its_login(lab):

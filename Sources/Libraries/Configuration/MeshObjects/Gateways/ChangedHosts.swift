@@ -12,7 +12,7 @@ package struct ChangedHosts {
     self.index = index
     self.changed = changed
     let keys = Set(changed.map(\.key))
-    let users = keys.filter { $0.kind == .secret }.flatMap { index.definitions(of: .certificate($0.name)) }
+    let users = keys.filter { $0.kind == .secret }.flatMap { index.users(of: .secret($0.name)) }
     let objects = changed.filter { $0.key.kind != .secret } + users.compactMap { index[$0]?.object }
     names = Set(objects.flatMap { Self.hosts(of: $0, index, besides: keys) })
   }

@@ -39,7 +39,7 @@ struct BrokenReferences {
       if case .virtualService(let rules) = change.object.spec {
         users += rules.http.compactMap { $0.delegate?.key(from: change.key.namespace) }
       }
-      if change.key.kind == .secret { users += state.definitions(of: .certificate(change.key.name)) }
+      if change.key.kind == .secret { users += state.users(of: .secret(change.key.name)) }
       if case .referenceGrant(let grant)? = old?.spec { users += grant.from.flatMap { state.all(in: $0.namespace).map(\.key) } }
       // Warnings for a team must not reveal objects in other namespaces.
       concerned.formUnion(

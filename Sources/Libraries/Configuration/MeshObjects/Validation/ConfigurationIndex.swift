@@ -14,9 +14,11 @@ public struct ConfigurationIndex: Sendable {
     case serviceName(String)
     /// An object that other objects reference.
     case object(ObjectKey)
-    /// A port that a Gateway listens on, and a certificate that it presents.
+    /// A port that a Gateway listens on, and a certificate that an Istio Gateway presents.
     case port(UInt16)
     case certificate(String)
+    /// A Secret that a gateway reads for TLS, whatever its namespace.
+    case secret(String)
     /// A domain of rate limits.
     case rateLimits(String)
     /// A filter or cluster that an EnvoyFilter adds.
@@ -214,9 +216,7 @@ public struct ConfigurationIndex: Sendable {
       return [.object(key)] + gateway.servers.map { .port($0.port) } + credentials.map { .certificate($0) }
     case .kubernetesGateway where object.isWaypoint:
       return [.object(key), .waypoint(namespace: key.namespace, account: key.name)]
-    case .kubernetesGateway, .listenerSet:
-      return [.object(key)] + object.spec.listeners.map { .port($0.port) }
-        + object.certificateKeys.map { .certificate($0.name) }
+    case .kubernetesGateway, .listenerSet: return [.object(key)] + object.spec.listeners.map { .port($0.port) }
     case .gatewayClass, .httpRoute, .grpcRoute: return [.object(key)]
     case .telemetry, .sidecar, .referenceGrant: return [.scope(key.kind, key.namespace)]
     case .authorizationPolicy(let policy) where policy.action == .custom: return [.customPolicies, .policies(key.namespace)]
@@ -230,8 +230,13 @@ public struct ConfigurationIndex: Sendable {
     }
   }
 
-  /// The names under which `users` lists an object: those of the hosts and objects that it refers to.
+  /// The names under which `users` lists an object.
   private func used(by object: MeshObject) -> [Name] {
+    let secrets: [String] = CertificateAnalysis.kinds.contains(object.key.kind) ? object.secretNames : []
+    return hostsAndObjects(usedBy: object) + secrets.map(Name.secret)
+  }
+
+  private func hostsAndObjects(usedBy object: MeshObject) -> [Name] {
     let key = object.key
     switch object.spec {
     case .service(let service): return service.externalName.map { [.host($0)] } ?? []
