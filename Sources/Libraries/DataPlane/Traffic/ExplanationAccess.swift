@@ -72,17 +72,20 @@ extension Explanation {
     return head
   }
 
-  /// The request as a workload's policies and application get it. A rewrite may leave a path that is not canonical, or begin a query.
-  public func delivered(_ head: RequestHead, by mode: PathNormalization) -> RequestHead {
-    var read: RequestHead = rewritten(head)
-    guard (try? read.readAgain(by: mode)) != nil else { return rewritten(head) }
-    return read
+  /// The request as its route sends it on, and as a workload's policies and application read it.
+  public typealias Delivery = (sent: RequestHead, read: RequestHead)
+
+  /// A workload's node reads the request anew, since a rewrite may leave a path that is not canonical, or begin a query.
+  public func delivery(of head: RequestHead, by mode: PathNormalization) -> Delivery {
+    let sent: RequestHead = rewritten(head)
+    var read: RequestHead = sent
+    guard (try? read.readAgain(by: mode)) != nil else { return (sent, sent) }
+    return (sent, read)
   }
 
   /// Shows the path that a workload gets, where it differs from the rewritten one.
-  public mutating func add(pathAtWorkloadOf head: RequestHead, by mode: PathNormalization) {
-    let sent: RequestHead = rewritten(head)
-    let read: RequestHead = delivered(head, by: mode)
+  public mutating func add(pathAtWorkloadOf delivery: Delivery) {
+    let (sent, read) = delivery
     guard read.headers.copy(read.path) != sent.headers.copy(sent.path) else { return }
     add("workload reads", read.headers.text(read.path))
   }

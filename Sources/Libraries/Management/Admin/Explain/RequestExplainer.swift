@@ -153,10 +153,11 @@ struct RequestExplainer {
     of target: ExplainTarget, from caller: ExplainCaller, to explanation: inout Explanation, _ snapshot: MeshSnapshot
   ) async {
     let receivers = ExplainReceiver.all(of: explanation, target, isRoutedHere: !caller.isForeign, snapshot)
+    let delivery = explanation.delivery(of: target.head, by: PathNormalization(snapshot.settings.pathNormalization))
     if !target.isOpaque, explanation.clusters.flatMap(\.endpointsInUse).contains(where: { $0.workload != nil }) {
-      explanation.add(pathAtWorkloadOf: target.head, by: PathNormalization(snapshot.settings.pathNormalization))
+      explanation.add(pathAtWorkloadOf: delivery)
     }
-    let points = await policyPoints(at: receivers, of: target, by: explanation, from: caller, snapshot)
+    let points = await policyPoints(at: receivers, of: target, delivery, from: caller, snapshot)
     let mayLeaveSite = explanation.clusters.flatMap(\.endpointsInUse).contains { $0.site != nil }
     explanation.add(points.map(\.point), mayGoElsewhere: mayLeaveSite || points.count < receivers.count)
     if !target.isOpaque { explanation.add(points.flatMap(\.limits)) }
@@ -188,16 +189,15 @@ struct RequestExplainer {
   /// The policies and rate limits that the request meets at each receiver. A server outside the mesh is left out unless
   /// policies apply to it.
   private func policyPoints(
-    at receivers: [ExplainReceiver], of target: ExplainTarget, by explanation: Explanation, from caller: ExplainCaller,
+    at receivers: [ExplainReceiver], of target: ExplainTarget, _ delivery: Explanation.Delivery, from caller: ExplainCaller,
     _ snapshot: MeshSnapshot
   ) async -> [(point: Explanation.Place, limits: [Explanation.RateLimitView])] {
     var points: [(point: Explanation.Place, limits: [Explanation.RateLimitView])] = []
     var borrowed = PeerKeySets()
     var askedNodes = Set<String>()
-    let atWorkload: RequestHead = explanation.delivered(target.head, by: PathNormalization(snapshot.settings.pathNormalization))
     for receiver in receivers {
       var delivered = target
-      delivered.head = receiver.workload == nil ? explanation.rewritten(target.head) : atWorkload
+      delivered.head = receiver.workload == nil ? delivery.sent : delivery.read
       for operations in receiver.changes { operations.apply(to: &delivered.head.headers) }
       let call = delivered.call(from: caller, to: receiver.address, port: receiver.port)
       if let (workload, node) = receiver.workload {
