@@ -262,7 +262,7 @@ extension Problem.Code {
     case .replacedProcess:
       Entry(
         .warning,
-        "After a reload, the node's old process still carries connections, but no longer receives changes of the policies.",
+        "An old process from before a reload still carries connections, but can no longer follow changes of the policies.",
         advice:
           "The old process exits by itself within 15 minutes, which cuts its connections. Before then, restart its "
           + "clients at a time that suits you, or end the process with `kill`.",
@@ -332,8 +332,8 @@ extension Problem.Code {
       Entry(
         .error,
         "The mesh refuses calls, because of a policy, a limit or a missing route. If a rate limit is the cause, the "
-          + "level is warning. Refusals of a gateway's outside clients are reported only if the gateway's successful "
-          + "requests fall, or if the refusals begin right after a configuration change.",
+          + "level is warning. Refusals of a gateway's outside clients are reported only with a further sign of "
+          + "trouble, such as a fall in the gateway's successful requests.",
         advice: "If the calls are wanted, change what the message names.")
     case .starting:
       Entry(.notReady, "The node is starting, or waits for the other voters.", advice: "Wait, or start the named nodes.")
