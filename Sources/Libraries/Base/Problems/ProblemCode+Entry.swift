@@ -47,8 +47,8 @@ extension Problem.Code {
     case .nodeLagging:
       Entry(
         .error,
-        "A node runs, but does not answer the leader or stays at an earlier revision of the configuration. That node "
-          + "may still enforce old policies.",
+        "A node runs, but either it does not answer the leader, or it stays at an earlier revision of the "
+          + "configuration. That node may still enforce old policies.",
         advice: "Run `mesh-node check` on that node's host. The command tests the ports and the MTU.")
     case .historyLost:
       Entry(
@@ -112,8 +112,8 @@ extension Problem.Code {
     case .shortOfMemory:
       Entry(
         .error,
-        "The node is near its memory limit, and resets stalled streams or refuses calls. If the node is near the "
-          + "limit but does neither yet, the level is warning.",
+        "The node is near its memory limit, and resets stalled streams or refuses calls. If the node is near the limit "
+          + "but does not yet reset streams or refuse calls, the level is warning.",
         advice:
           "Raise `memoryMegabytes` or the limit of the control group, or find the clients that do not read the data "
           + "sent to them.",
@@ -141,12 +141,14 @@ extension Problem.Code {
     case .firstConfiguration:
       Entry(
         .warning,
-        "A new cluster cannot apply its first configuration, which is in the files that `config` in the cluster file names.",
+        "A new cluster cannot apply its first configuration, which is in the files that the cluster file lists under `config`.",
         advice: "Copy those files to the host or correct them, or run `mesh-node apply -f PATH`.")
     case .credentialsMissing:
       Entry(
-        .warning, "The node lacks the join secret, the key that decrypts the stored Secrets, or a node grant.",
-        advice: "Follow the message. A lost join secret is replaced by `mesh-node cluster rotate-join-secret`.")
+        .warning,
+        "The node lacks one of three things: the join secret, a node grant, or the key that decrypts the stored "
+          + "Secrets.",
+        advice: "Follow the message. To replace a lost join secret, run `mesh-node cluster rotate-join-secret`.")
     case .certificateInvalid:
       Entry(
         .error, "A certificate has expired, is not valid yet, or is missing.",
@@ -203,7 +205,7 @@ extension Problem.Code {
         .warning,
         "No running node opens the ports of a Gateway object, or a route cannot attach to the Gateway that it names. "
           + "The level is error if the nodes that used to open those ports are dead.",
-        advice: "Start a node whose gateway the Gateway object selects, or correct what `mesh-node analyze` reports.")
+        advice: "Start a node that runs a gateway selected by the Gateway object, or correct what `mesh-node analyze` reports.")
     case .gatewayUnreachable:
       Entry(
         .warning, "A gateway that was busy no longer gets any requests, and a test connection to its port fails.",
@@ -234,7 +236,7 @@ extension Problem.Code {
         remedy: "when the work is done, run there: mesh-node node maintenance end")
     case .attachedContainer:
       Entry(
-        .error, "An attached container is not captured, or its label asks to expose it under a host name and that has failed.",
+        .error, "An attached container is not captured, or could not be exposed under the host name that its label asks for.",
         advice: "Follow the message. `journalctl -u 'mesh-container@*'` has the details.")
     case .captureBlocked:
       Entry(
@@ -269,7 +271,7 @@ extension Problem.Code {
         remedy: "restart its clients before then, or end it now with kill")
     case .siteLink:
       Entry(
-        .warning, "Another site does not answer or refuses this site, or a border node is faulty.",
+        .warning, "Another site refuses this site or does not answer, or a border node is faulty.",
         advice: "Start the border nodes of both sites, and open their ports. `mesh-node site list` shows each site.",
         remedy: "check the borders of both sites; see mesh-node site list")
     case .telemetryExport:
@@ -290,8 +292,8 @@ extension Problem.Code {
       Entry(
         .error, "All virtual addresses are in use, so the names of new services do not resolve.",
         advice:
-          "Delete ServiceEntries. Or list the service names that have no workloads with `mesh-node services absent`, "
-          + "and remove them with `services forget`."
+          "Delete ServiceEntries. Or run `mesh-node services absent` to list the service names that have no workloads, "
+          + "and remove those names with `services forget`."
       )
     case .noEndpoint:
       Entry(
@@ -321,8 +323,8 @@ extension Problem.Code {
     case .serviceFailing:
       Entry(
         .error,
-        "Calls to a service or a part of it [fail, or succeed less often than before](../reference/diagnosis.md). "
-          + "While retries hide the failures from the callers, the level is warning.",
+        "Calls to a service, or to a part of that service, [fail, or succeed less often than "
+          + "before](../reference/diagnosis.md). While retries hide the failures from the callers, the level is warning.",
         advice: "Follow the message. `mesh-node explain --latest SERVICE` lists the latest failed requests.")
     case .serviceSlow:
       Entry(
@@ -332,8 +334,8 @@ extension Problem.Code {
       Entry(
         .error,
         "The mesh refuses calls, because of a policy, a limit or a missing route. If a rate limit is the cause, the "
-          + "level is warning. Refusals of a gateway's outside clients are reported only with a further sign of "
-          + "trouble, such as a fall in the gateway's successful requests.",
+          + "level is warning. When a gateway refuses outside clients, the refusals are reported only if there is another "
+          + "sign of trouble, such as a fall in the gateway's successful requests.",
         advice: "If the calls are wanted, change what the message names.")
     case .starting:
       Entry(.notReady, "The node is starting, or waits for the other voters.", advice: "Wait, or start the named nodes.")
@@ -345,7 +347,7 @@ extension Problem.Code {
       )
     case .busy:
       Entry(
-        .info, "Nodes are short of CPU, or their gossip probes go unanswered, so they take longer to detect failures.",
+        .info, "Nodes take longer to detect failures, because they are short of CPU or their gossip probes go unanswered.",
         advice: "Give the hosts more CPU.")
     case .trial:
       Entry(
@@ -365,7 +367,9 @@ extension Problem.Code {
       Entry(
         .info, "The node lacks the Linux capabilities that it needs to hold a gateway VIP.", advice: "See `mesh-node check`.")
     case .other:
-      Entry(.warning, "A node of another version has reported a problem without a known code.", advice: "Follow the message.")
+      Entry(
+        .warning, "A node that runs another version of mesh-node has reported a problem that has no known code.",
+        advice: "Follow the message.")
     }
   }
 }
