@@ -26,8 +26,8 @@ def calls(seen, *kinds):
     return [call for way in seen.values() for call in way["calls"] if not kinds or call["kind"] in kinds]
 
 
-def status_of_call(lab, node):
-    curl = ["curl", "-s", "-o", "/dev/null", "-w", "%{http_code}", "http://many:9000/"]
+def status_of_call(lab, node, *options, url="http://many:9000/"):
+    curl = ["curl", "-s", "-o", "/dev/null", "-w", "%{http_code}", *options, url]
     return subprocess.run([*lab.prefix(node), *lab.command_line(node, "run", "--service", "visitor"), "--", *curl], capture_output=True, text=True).stdout
 
 
@@ -49,6 +49,18 @@ def test_calls_wait_for_the_only_instance(lab):
         time.sleep(7)
     assert not [call for call in calls(seen) if call["error"]]
     assert not [session for way in seen.values() for session in way["sessions"] if session["ended"]]
+
+
+def test_a_write_leaves_a_connection_that_stalls_right_after_its_handshake(lab):
+    class FirstOnly(set):
+        def add(self, connection):
+            self.update([] if self else [connection])
+
+    # The connection counts as stalled after 3 s. This timeout is shorter, and has to end with the handshake.
+    lab.apply(document("DestinationRule", "single", {"host": "single", "trafficPolicy": {"connectionPool": {"tcp": {"connectTimeout": "2.5s"}}}}))
+    lab.switch.held_handshakes = FirstOnly()
+    assert status_of_call(lab, "n1", "-X", "POST", url="http://single:9100/write") == "200"
+    assert lab.switch.held_handshakes and (lab.folder / f"{lab.victim}.served").read_text() == "write\n"
 
 
 def test_a_node_routes_by_what_it_reaches_itself_and_top_follows(lab):

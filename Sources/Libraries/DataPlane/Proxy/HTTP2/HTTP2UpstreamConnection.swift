@@ -7,9 +7,9 @@ import Traffic
 
 /// One HTTP/2 connection to an endpoint, shared by the requests of all clients with one source identity.
 ///
-/// Requests may be assigned to it while it is connecting. They begin once it is established.
+/// Requests may be assigned to it while it is connecting. They begin once it `isReady`.
 final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
-  private enum Phase { case connecting, handshake, ready, closed }
+  private enum Phase { case connecting, handshake, established, closed }
 
   let worker: Worker
   let key: UpstreamKey
@@ -22,7 +22,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   private var carrier: HTTP2Carrier?
   private(set) var end: HTTP2UpstreamEnd?
 
-  /// Requests that wait for the connection to be established.
+  /// Requests that wait for the connection to be ready.
   private var waiting: [HTTP2Upstream] = []
   /// Requests that wait for the peer's settings.
   private var waitingForSettings: [HTTP2Upstream] = []
@@ -102,16 +102,18 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
 
   // MARK: Requests
 
-  var isReady: Bool { phase == .ready }
+  /// Whether requests are sent at once.
+  ///
+  /// A TLS 1.3 client finishes its handshake first. If a gap then holds up its last message, the server gives up, and nobody knows
+  /// whether the requests behind that message have run. So a connection to another node is ready only with that node's SETTINGS.
+  private(set) var isReady: Bool = false
+  private var isEstablished: Bool { phase == .established }
 
-  /// Whether the connection can take another request, now or once it is established.
+  /// Whether the connection can take another request, now or once it is ready.
   var hasRoom: Bool {
-    switch phase {
-    case .connecting, .handshake:
-      !isUnresponsive && waiting.count < min(session.availableStreams, terms.streamsMax, terms.requestsMax)
-    case .ready: !isRetired && !isUnresponsive && session.availableStreams > 0 && activeStreams < terms.streamsMax
-    case .closed: false
-    }
+    guard phase != .closed, !isRetired, !isUnresponsive else { return false }
+    guard isReady else { return waiting.count < min(session.availableStreams, terms.streamsMax, terms.requestsMax) }
+    return session.availableStreams > 0 && activeStreams < terms.streamsMax
   }
 
   /// Whether clients have exhausted the flow-control window or reset many streams. New requests then use this connection only as
@@ -123,7 +125,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     let request = spare.popLast() ?? HTTP2Upstream(on: self)
     request.reserve(for: observer)
     activeStreams += 1
-    if phase != .ready { waiting.append(request) }
+    if !isReady { waiting.append(request) }
     return request
   }
 
@@ -137,7 +139,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
 
   func tunnelWrote() {
     tunnelWroteAt = worker.loop.now
-    if isMesh, phase == .ready, terms.keepAlive == nil { expectAnswer() }
+    if isMesh, isReady, terms.keepAlive == nil { expectAnswer() }
   }
 
   private var requests: [HTTP2Upstream] { session.owners.map { unsafeDowncast($0, to: HTTP2Upstream.self) } }
@@ -171,7 +173,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
 
   private func settingsArrived() {
     hasSettings = true
-    if phase == .handshake { connected() }
+    if isEstablished, !isReady { beginRequests() }
     for request in exchange(&waitingForSettings, with: []) { request.settingsArrived() }
   }
 
@@ -204,7 +206,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   func retire() {
     guard !isRetired else { return }
     leavePool()
-    if phase == .ready { session.shutDown() }
+    if isReady { session.shutDown() }
     flush()
   }
 
@@ -232,7 +234,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
       phase = .handshake
       continueHandshake()
     case .handshake: continueHandshake()
-    case .ready, .closed: break
+    case .established, .closed: break
     }
   }
 
@@ -247,13 +249,12 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
         return failed(.connect(.tls(.other, "the server does not speak HTTP/2")))
       }
       worker.counters.shookHandsUpstream(resumed: stream.isResumed)
-      beginSession()
+      connected()
     }
   }
 
-  /// A TLS 1.3 client finishes its handshake first. If a gap then holds up its last message, the server gives up, and nobody knows
-  /// whether the requests behind that message have run. So requests to another node wait for its SETTINGS.
-  private func beginSession() {
+  private func connected() {
+    timer.cancel(on: worker.loop)
     if let registration = registration.take() { worker.loop.deregister(registration) }
     session.events = self
     let carrier = HTTP2Carrier(stream.handOver(), session, for: self, isMesh: isMesh, worker: worker)
@@ -263,16 +264,19 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
       return failed(.connect(.unreachable))
     }
     self.carrier = carrier
+    phase = .established
     hear()
     if isMesh { watch(carrier.descriptor) }
-    if peer?.isOfNode != true { connected() }
+    look(for: .timer)
+    if peer?.isOfNode != true { beginRequests() }
+    if route != nil { ForeignAdmission.recheck(self, in: worker.state) }
   }
 
-  private func connected() {
-    phase = .ready
-    look(for: .timer)
+  private func beginRequests() {
+    isReady = true
     for request in exchange(&waiting, with: []) { request.observer?.upstreamConnected(request) }
-    if route != nil { ForeignAdmission.recheck(self, in: worker.state) }
+    // The connection may have been retired while its requests waited.
+    if isRetired, hasSettings { session.shutDown() }
   }
 
   // MARK: Time
@@ -290,12 +294,12 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     switch phase {
     case .connecting, .handshake: return connectTimedOut()
     case .closed: return
-    case .ready: break
+    case .established: break
     }
     // Read before blaming the peer for a missed PING, since this node itself may have stalled.
     if silence.missed(at: now) != nil { carrier?.ready(.readable) }
-    if phase == .ready, let ping = silence.missed(at: now) { missed(ping) }
-    guard phase == .ready else { return }
+    if isEstablished, let ping = silence.missed(at: now) { missed(ping) }
+    guard isEstablished else { return }
     if now >= retiresAt { retire() }
     look(for: .timer)
   }
@@ -361,7 +365,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   }
 
   private func tell(_ patience: Patience) {
-    if peer?.isOfNode == true, toldPatience.tell(patience, in: session) { flush() }
+    if peer?.isOfNode == true, toldPatience.tell(patience, in: session, at: worker.loop.now) { flush() }
   }
 
   /// Takes the state of the peer from a new snapshot.
@@ -370,7 +374,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     if peer?.reach == .reached {
       // TCP retransmission may back off for several more seconds, and a restarted host answers the PING with a reset.
       isUnresponsive = true
-      if isReady { ping() }
+      if isEstablished { ping() }
     }
     checkPeer()
   }
@@ -399,15 +403,15 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     else { return }
     checkPeer(after: verdict.again)
     if verdict.sendsPing { ping() }
-    if isReady, nodeReach == .reached, !verdict.isLate { tell(patience) }
+    if isEstablished, nodeReach == .reached, !verdict.isLate { tell(patience) }
     guard verdict.reach != .reached else { return }
-    if verdict.reach == .lost, isReady { return giveUp(isSilent: true) }
+    if verdict.reach == .lost, isEstablished { return giveUp(isSilent: true) }
     if verdict.reach == .lost, nodeReach == .lost { return failed(.connect(.timedOut)) }
     let hasNodeReturned = peer?.connection.awaitsProofOfReturn == true
     // If the node answers and this connection does not, a new connection may work.
-    let mayReconnect = nodeReach == .reached && (isReady || hasNodeReturned)
+    let mayReconnect = nodeReach == .reached && (isEstablished || hasNodeReturned)
     if mayReconnect || verdict.sharesLoss { isUnresponsive = true }
-    if isReady || nodeReach != .reached { hasMetSilence = true }
+    if isEstablished || nodeReach != .reached { hasMetSilence = true }
     // Only established tunnels wait for a lost node.
     if verdict.sharesLoss, terms.keepAlive == nil {
       let end = HTTP2UpstreamEnd(reason: .reset, lastReceived: silence.heardAt, isSilent: true)
@@ -438,7 +442,6 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
   private func failed(_ reason: UpstreamFailure.Reason) {
     guard phase != .closed else { return }
     if phase == .connecting { peer?.doubt(roundTrip: .zero, on: worker) }
-    if phase == .handshake { carrier?.close() }
     // The peer may have given up on a handshake that a gap has held up, so the calls get a new connection.
     let isHeldUpHandshake = hasMetSilence && !isReady && reason != .connect(.timedOut)
     if isHeldUpHandshake, peer?.reach != .lost {
@@ -456,6 +459,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
 
   private func close(_ reason: UpstreamFailure.Reason, isSilent: Bool) {
     phase = .closed
+    isReady = false
     worker.http2Upstreams.remove(self)
     checkPeer(after: nil)
     timer.cancel(on: worker.loop)

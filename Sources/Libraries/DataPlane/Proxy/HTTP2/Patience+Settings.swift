@@ -17,10 +17,17 @@ struct ToldPatience {
   private var told: Patience?
   /// The shortest patience that the server's node may be applying. A longer value counts only once that node has acknowledged it.
   private(set) var binding: Duration = ReachLimits.patienceMax
+  /// Since when the patience has been longer than the one that was told.
+  private var longerSince: Instant?
 
   /// Announces `patience` if it has changed. Returns whether the session now has something to send.
-  mutating func tell(_ patience: Patience, in session: HTTP2Session) -> Bool {
+  ///
+  /// A moment's suspicion of the other instance must not leave both ends waiting for minutes, so a longer patience has to last first.
+  mutating func tell(_ patience: Patience, in session: HTTP2Session, at now: Instant) -> Bool {
     if let told, session.isAnnouncementAcknowledged { binding = told.present }
+    let isLonger: Bool = told.map { patience.present > $0.present } ?? false
+    longerSince = isLonger ? longerSince ?? now : nil
+    if let longerSince, now - longerSince < ReachLimits.outageMin { return false }
     guard exchange(&told, with: patience) != patience else { return false }
     binding = min(binding, patience.present)
     func seconds(_ duration: Duration) -> UInt32 { UInt32(min(duration, ReachLimits.patienceMax).inSeconds.rounded(.up)) }
