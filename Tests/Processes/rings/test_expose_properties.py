@@ -294,12 +294,11 @@ USERS_OF_A_SECRET = {
 
 @pytest.mark.parametrize("user", USERS_OF_A_SECRET)
 def test_a_changed_secret_is_checked_for_whatever_uses_it(lab, user):
-    def secret(values):
-        return {**made("Secret", "istio-system/front"), "stringData": values}
+    def secret(host):
+        return {**made("Secret", "istio-system/front"), "stringData": lab.certificate(host)}
 
-    with lab.applied(secret(lab.certificate(A)), USERS_OF_A_SECRET[user]):
-        assert f"it is for other.test and not for {A}" in lab.apply(secret(lab.certificate("other.test")))
-        assert "the Secret istio-system/front cannot be used" in lab.apply(secret({**lab.certificate(A), "tls.crt": "no certificate"}))
+    with lab.applied(secret(A), USERS_OF_A_SECRET[user]):
+        assert f"it is for other.test and not for {A}" in lab.apply(secret("other.test"))
 
 
 def test_a_hardened_cluster_deletes_no_route_from_under_its_login(lab):

@@ -2,9 +2,6 @@ import Primitives
 
 /// Certificates that gateways show to their clients.
 public enum CertificateAnalysis {
-  /// The kinds that give a gateway its certificates.
-  package static let kinds: Set<ObjectKind> = [.gateway, .kubernetesGateway, .listenerSet, .ingress]
-
   static let analyzer = Analyzer("mesh.GatewayCertificates", "certificates of gateways that clients will refuse", certificates)
 
   /// Warns about gateway certificates that clients will reject. Secrets that are still encrypted are not checked.
@@ -49,14 +46,6 @@ public enum CertificateAnalysis {
           else { continue }
           judge(secret, of: gateway, at: ((.spec / "listeners")[index] / "tls" / "certificateRefs")[position], input, &report)
         }
-      }
-    }
-    for ingress in input.all("Ingress") {
-      for (index, tls) in ingress.spec["tls"].items.enumerated() {
-        guard let name = tls["secretName"].text, let secret = input.find("Secret", name, from: ingress.namespace) else {
-          continue
-        }
-        judge(secret, of: ingress, at: (.spec / "tls")[index] / "secretName", input, &report)
       }
     }
   }

@@ -232,7 +232,8 @@ public struct ConfigurationIndex: Sendable {
 
   /// The names under which `users` lists an object.
   private func used(by object: MeshObject) -> [Name] {
-    let secrets: [String] = CertificateAnalysis.kinds.contains(object.key.kind) ? object.secretNames : []
+    let opensPorts: Bool = [.gateway, .kubernetesGateway, .listenerSet, .ingress].contains(object.key.kind)
+    let secrets: [String] = opensPorts ? object.secretNames : []
     return hostsAndObjects(usedBy: object) + secrets.map(Name.secret)
   }
 
