@@ -190,8 +190,10 @@ class Judge:
         if self.loss.kind == "kill -9":
             return lost
         other_since = lost if self.scene.has_second_instance or is_request else self.times.replaced if knows_replacement else NEVER
-        # The kernel of a frozen process answers keepalives.
-        keepalive = self.loss.kind != "freeze" and self.scene.route.keepalive or NEVER
+        keepalive = self.scene.route.keepalive or NEVER
+        # The kernel of a frozen process answers keepalives, so the nodes have to find out for themselves.
+        if self.loss.kind == "freeze":
+            keepalive = max(keepalive, LOST_AFTER)
         return min(max(lost + LOST_AFTER, other_since), lost + PAUSE_MAX, lost + keepalive)
 
     def earliest_end(self, is_request):
