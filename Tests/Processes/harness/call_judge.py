@@ -108,6 +108,12 @@ class Judge:
         }
         return {promise: lines for promise, lines in found.items() if lines}
 
+    def longest_direct_read(self):
+        """Outside all faults, this is the delay of the lab itself."""
+        reads = (call for call in self.calls if call.is_control and call.kind == "GET" and call.is_answered)
+        undisturbed = (call for call in reads if not self.gaps_met(call, call.ended) and call.ended < self.times.lost)
+        return max((call.ended - call.began for call in undisturbed), default=0)
+
     # Calls
 
     def meets_loss(self, call):

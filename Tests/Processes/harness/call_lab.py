@@ -232,7 +232,8 @@ def report(program, seed, earlier=None):
         return None
     times = lab.times
     lines = [str(scene), f"  hiccups {', '.join(f'[{began:.2f}, {ended:.2f}]' for began, ended in times.hiccups)}, "
-             f"lost {times.lost:.2f}, replaced {times.replaced:.2f}, returned {times.returned:.2f}, {len(judge.calls)} calls"]
+             f"lost {times.lost:.2f}, replaced {times.replaced:.2f}, returned {times.returned:.2f}, {len(judge.calls)} calls",
+             f"  without the mesh and outside the faults, the slowest GET took {judge.longest_direct_read():.2f} s"]
     for promise, found in problems.items():
         lines += [f"  {len(found)} against '{promise}':", *(f"    {line}" for line in found[:SHOWN])]
     return "\n".join(lines)

@@ -22,7 +22,7 @@ import time
 
 from mesh import Mesh, eventually
 from paths import APPS
-from site_network import TUN_WITHOUT_HEADER, TUNSETIFF, inside, shell
+from site_network import TUN_WITHOUT_HEADER, TUNSETIFF, inside, run_before_others, shell
 
 NETWORK = "192.0.2"
 SYN = 0x02
@@ -80,6 +80,7 @@ class Switch(threading.Thread):
         return packet[12:16] + packet[20:22] in held
 
     def run(self):
+        run_before_others()
         under_way, chance = collections.deque(), random.Random(1)
         while not self.is_over:
             wait = max(0, under_way[0][0] - time.monotonic()) if under_way else 0.05

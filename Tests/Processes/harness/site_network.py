@@ -32,6 +32,12 @@ def shell(namespace, script):
     subprocess.run(["ip", "netns", "exec", namespace, "sh", "-ec", script], check=True)
 
 
+def run_before_others():
+    """On a busy machine, a thread that carries packets would fall seconds behind and make outages of its own. So it gets real-time priority."""
+    with contextlib.suppress(PermissionError):
+        os.sched_setscheduler(0, os.SCHED_FIFO, os.sched_param(1))
+
+
 class Network:
     """Host N is 10.0.0.N. It calls out from the network's shared address, and can be called only where the router forwards."""
 
@@ -100,6 +106,7 @@ class Internet:
             os.close(network.device)
 
     def carry(self):
+        run_before_others()
         under_way, numbers, chance = [], itertools.count(), random.Random(1)
         while not self.is_over:
             by_device = {network.device: network for network in list(self.networks.values())}
