@@ -101,6 +101,12 @@
 - {pair: release, field: 'allowOrigins.prefix=\*', part: access-control|status|reached, reason: It admitted no origin.}
 - {pair: release, part: status|reached|received, call: x-envoy-retry-on, reason: It was ignored at a public address.}
 - {pair: release, part: version|method|body|grpc-message, field: '=UPGRADE|useClientProtocol', reason: Within a node they changed the protocol of the application.}
+- pair: release
+  part: body|grpc-message
+  values: 'RST_STREAM.* \| .*connection termination'
+  call: hang up
+  field: ServiceEntry.ports.protocol=(HTTP2|GRPC)
+  reason: Only within a node did the called service decide the protocol of a shared port, and so the way in which the application hangs up.
 - {pair: release, part: PROXY header, field: proxyProtocol, reason: Within a node it reached an HTTP port too.}
 - {pair: release, part: status|reached|received, call: fail once|hang up, field: defaultInboundHttpRetryPolicy, reason: It had no effect within a node.}
 - {pair: release, part: status, values: '\| 400', field: fault.abort, reason: Fault injection closed the paths beside its route.}
