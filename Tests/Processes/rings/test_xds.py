@@ -18,6 +18,7 @@ import pytest
 
 needs.xds_packages()
 
+import lua_envoy
 import token_cases
 import xds_apps
 import xds_cases as cases
@@ -283,6 +284,32 @@ def test_envoy_gateway_treats_slashes_and_origins_like_a_node(mesh):
     try:
         with mesh.applied(document("VirtualService", "web", {"hosts": ["web.test"], "gateways": ["entrance"], "http": [rule]})):
             compare(requests, at(mesh.addresses["n1"]), at(mesh.envoy_gateway))
+    finally:
+        mesh.apply(mesh_config(PROVIDERS))
+
+
+def test_envoy_gateway_tells_a_clients_chain_like_a_node(mesh, tmp_path):
+    def told_chain(address):
+        with contextlib.closing(http.client.HTTPSConnection(address, 8443, context=context, timeout=60)) as connection:
+            connection.request("GET", "/", headers={"host": "web.test"})
+            answer = connection.getresponse().read()
+        return re.findall(rb'Chain=\\"(.*?)\\"', answer)
+
+    lua_envoy.make_certificates(tmp_path)
+    context = ssl.create_default_context(cafile=tmp_path / "ca.pem")
+    context.check_hostname = False
+    context.load_cert_chain(tmp_path / "client.pem", tmp_path / "client.key")
+    files = {"tls.crt": "server.pem", "tls.key": "server.key", "ca.crt": "ca.pem"}
+    secrets = [{"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "mutual", "namespace": namespace},
+                "stringData": {key: (tmp_path / name).read_text() for key, name in files.items()}} for namespace in ("default", "istio-system")]
+    server = {"port": {"number": 8443, "name": "https", "protocol": "HTTPS"}, "hosts": ["*"], "tls": {"mode": "MUTUAL", "credentialName": "mutual"}}
+    route = {"hosts": ["web.test"], "gateways": ["mutual"], "http": [{"route": [{"destination": {"host": "web", "subset": "v1"}}]}]}
+    mesh.apply(mesh_config(PROVIDERS + "defaultConfig: {proxyHeaders: {setCurrentClientCertDetails: {chain: true}}}"))
+    try:
+        with mesh.applied(*secrets, document("Gateway", "mutual", {"selector": {"istio": "ingressgateway"}, "servers": [server]}),
+                          document("VirtualService", "web", route)):
+            becomes(lambda: len(told_chain(mesh.addresses["n1"])), 1, "chains at the node")
+            becomes(lambda: told_chain(mesh.envoy_gateway), told_chain(mesh.addresses["n1"]), "the chain at Envoy")
     finally:
         mesh.apply(mesh_config(PROVIDERS))
 

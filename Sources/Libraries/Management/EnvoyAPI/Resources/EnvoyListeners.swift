@@ -89,5 +89,6 @@ struct EnvoyListeners {
     manager.setCurrentClientCertDetails.uri = details.uri
     manager.setCurrentClientCertDetails.dns = details.dns
     manager.setCurrentClientCertDetails.cert = details.certificate ?? workload.isGateway
+    manager.setCurrentClientCertDetails.chain = details.chain && workload.isGateway
   }
 }
