@@ -4,6 +4,7 @@ import Primitives
 import Proxy
 import SnapshotModel
 import Telemetry
+import TestSupport
 import Testing
 
 /// What operators stand for, in headers and in logs, on both sides of a hop and at plain ports.
@@ -97,6 +98,15 @@ import Testing
       TestClient(port: $0).request(Self.get)
     }
     #expect(lines.text == "UH NoHealthyUpstream\n")
+  }
+
+  @Test func `the log names an endpoint that refuses the connection`() async throws {
+    let port = closedPort()
+    let lines = LogLines()
+    _ = try await TestMesh(endpoints: [TestMesh.endpoint(port)]).run(try Self.logging("%UPSTREAM_HOST%", to: lines)) {
+      TestClient(port: $0).request(Self.get)
+    }
+    #expect(lines.text == "127.0.0.1:\(port)\n")
   }
 
   @Test func `header values know what a response's head knows`() async throws {

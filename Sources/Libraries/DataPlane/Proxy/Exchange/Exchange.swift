@@ -988,7 +988,9 @@ final class Exchange: UpstreamObserver, TimerHandler {
         for: self)
       guard let opened else { return waitForConnection(policy) }
       attempt.upstream = opened.upstream
-      if opened.isReady { send(on: opened.upstream) }
+      if opened.isReady { return send(on: opened.upstream) }
+      // The log has to name the endpoint even if the connection fails before the request is sent.
+      info.upstreamAddress = opened.upstream.addressText
     } catch {
       attemptFailed(UpstreamFailure(.connect(error), isSent: false))
     }
