@@ -41,8 +41,8 @@ extension Problem.Code {
     case .nodeRefused:
       Entry(
         .error,
-        "A node is running, but the other nodes refuse it. The node is a clone or a former voter, or its secret, CA, "
-          + "clock or version is wrong.",
+        "A node is running, but the other nodes refuse it. Either the node is a clone of another node or a removed voter, or "
+          + "its secret, CA, clock or version is wrong.",
         advice: "Follow the message. See [copies and snapshots](../operations.md#copies-and-snapshots).")
     case .nodeLagging:
       Entry(
@@ -53,8 +53,8 @@ extension Problem.Code {
     case .historyLost:
       Entry(
         .error,
-        "A node had stored changes that the cluster no longer has, because the cluster was recovered or a disk was "
-          + "rolled back.",
+        "A node had stored changes that the cluster no longer has, because the cluster was recovered from quorum loss, "
+          + "or a disk was rolled back.",
         advice:
           "The message names a folder that records the lost changes. Apply the changes that you still want, and then "
           + "remove the folder."
@@ -94,7 +94,7 @@ extension Problem.Code {
         advice: "See [disk faults](../operations.md#disk-faults).")
     case .diskFull:
       Entry(
-        .error, "The node cannot store changes.", advice: "Free space in the data directory. The node recovers by itself.",
+        .error, "The node cannot store changes.", advice: "Free up space in the data directory. The node recovers by itself.",
         remedy: "free space in the data directory")
     case .hostSetup:
       Entry(
@@ -219,8 +219,8 @@ extension Problem.Code {
       Entry(
         .warning, "Several hosts have the same floating address at once, or one host has too many floating addresses.",
         advice:
-          "Find out why the instances of keepalived or Pacemaker on those hosts cannot reach each other. Meanwhile, "
-          + "calls go to the host that acquired the address last.",
+          "If several hosts have the address, find out why their instances of keepalived or Pacemaker cannot reach each "
+          + "other. Meanwhile, calls go to the host that acquired the address last.",
         remedy: "remove it from the host that should not have it")
     case .strangerOnPort:
       Entry(
@@ -255,8 +255,8 @@ extension Problem.Code {
       Entry(
         .warning,
         "A workload listens on a port that is not captured. The workload was started by `run`, or attached by an "
-          + "earlier version of mesh-node. At the level info, this code means something else: in the named namespace, no "
-          + "ALLOW policy protects an attached workload.",
+          + "earlier version of mesh-node. At the level info, this code means something else: no ALLOW policy "
+          + "protects the attached workloads that the message names.",
         advice:
           "Attach the unit or container again, which captures all of its ports. If `run` starts the workload, add a "
           + "`--port` for that port.",
@@ -323,8 +323,8 @@ extension Problem.Code {
     case .serviceFailing:
       Entry(
         .error,
-        "Calls to a service, or to a part of that service, [fail, or succeed less often than "
-          + "before](../reference/diagnosis.md). While retries hide the failures from the callers, the level is warning.",
+        "Calls to a service [fail, or succeed less often than before](../reference/diagnosis.md). The problem may affect "
+          + "only one replica, version or path. While retries hide the failures from the callers, the level is warning.",
         advice: "Follow the message. `mesh-node explain --latest SERVICE` lists the latest failed requests.")
     case .serviceSlow:
       Entry(
@@ -343,8 +343,8 @@ extension Problem.Code {
     case .draining: Entry(.info, "A node is drained.", advice: "Run `mesh-node node undrain` when it should serve again.")
     case .loading:
       Entry(
-        .info, "A workload has not been healthy yet, or a module is being loaded.", advice: "Wait, or correct the health check."
-      )
+        .info, "A workload has not been healthy yet, or a plug-in's WebAssembly module is being loaded.",
+        advice: "Wait, or correct the health check.")
     case .busy:
       Entry(
         .info, "Nodes take longer to detect failures, because they are short of CPU or their gossip probes go unanswered.",

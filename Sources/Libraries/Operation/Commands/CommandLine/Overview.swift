@@ -37,7 +37,7 @@ enum Overview {
       "Exit codes",
       rows: ExitStatus.allCases.map { ("\($0.rawValue)", $0.meaning) }
         + [("126", "exec: its command cannot be executed"), ("127", "exec: its command was not found")])
-    page.add(paragraphs: "Otherwise, exec exits with the code of its command.")
+    page.add(paragraphs: "Once exec has started its command, it exits with that command's code.")
     return page.text
   }
 
