@@ -6,6 +6,7 @@ import subprocess
 import time
 
 import pytest
+from machines import Machines
 from mesh import Mesh, UnixConnection, eventually
 from objects import document
 
@@ -46,9 +47,10 @@ def repeat_a_change(mesh, node, count):
 
 
 # At the last rate, a page of entries takes longer than an observer waits at first.
-@pytest.mark.parametrize(("voters", "small_changes", "rate"), [(3, 0, "1mbit"), (3, SMALL_CHANGES, "1mbit"), (1, 0, "600kbit")],
-                         ids=["entries", "snapshot", "observer"])
-def test_what_it_has_missed_is_sent_about_once(mesh_node, own_host, voters, small_changes, rate):
+@pytest.mark.parametrize(("voters", "small_changes", "rate", "sync_milliseconds"),
+                         [(3, 0, "1mbit", None), (3, 0, "1mbit", "100"), (3, SMALL_CHANGES, "1mbit", None), (1, 0, "600kbit", None)],
+                         ids=["entries", "slow-disk", "snapshot", "observer"])
+def test_what_it_has_missed_is_sent_about_once(mesh_node, own_host, voters, small_changes, rate, sync_milliseconds):
     with Mesh(mesh_node, nodes=3, gateways=(), voters=voters) as mesh:
         mesh.start()
         leader = eventually(lambda: mesh.json("status")["consensus"].get("leader"), "there is a leader")
@@ -71,7 +73,9 @@ def test_what_it_has_missed_is_sent_about_once(mesh_node, own_host, voters, smal
             time.sleep(1)
             return carried_bytes() > limit() or revision(mesh, absent) >= wanted
 
-        first_term = term()
+        first_term, machines = term(), Machines(mesh)
+        mesh.prefixes[absent] = machines.with_faulty_disk(absent)
+        machines.set_disk(sync_milliseconds, absent)
         slow_down(mesh.addresses[absent], rate)
         try:
             began = time.monotonic()

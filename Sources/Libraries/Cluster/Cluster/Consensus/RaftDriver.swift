@@ -208,9 +208,9 @@ final class RaftDriver: TimerHandler, TurnHandler {
     if (raft.status.last, raft.arrivedSnapshotBytes) == progressBefore { catchUp.noteRepeat() }
   }
 
-  /// Whether the leader is bringing this node up to date through Raft, and the disk keeps up with it.
+  /// Whether the leader is bringing this node up to date through Raft. If the disk hangs, the leader soon stops sending.
   func isCatchingUp(at now: Instant) -> Bool {
-    catchUp.isUnderWay(at: now) && fault == nil && !isPersisting && raft.status.configuration.contains(raft.local)
+    catchUp.isUnderWay(at: now) && fault == nil && raft.status.configuration.contains(raft.local)
   }
 
   func feed(_ input: RaftInput) {
