@@ -109,6 +109,16 @@ import Testing
     #expect(lines.text == "127.0.0.1:\(port)\n")
   }
 
+  @Test func `the log names an endpoint whose connection fails at once`() async throws {
+    let absent = Endpoint(
+      key: 1, address: "unix:///absent/socket", port: 0, workload: nil, isLocal: false, mesh: nil,
+      locality: Locality(parsing: ""), priority: 0, weight: 1, health: .healthy)
+    let lines = LogLines()
+    let options = try Self.logging("%UPSTREAM_HOST%", to: lines)
+    _ = try await TestMesh(endpoints: [absent]).run(options) { TestClient(port: $0).request(Self.get) }
+    #expect(lines.text.contains("/absent/socket"))
+  }
+
   @Test func `header values know what a response's head knows`() async throws {
     let origin = Origin.text("ok")
     let (_, response) = try await Self.line("%ROUTE_NAME%", Self.get, from: origin) {

@@ -904,7 +904,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
       if head.headers.bytes.count > ProxyLimits.sharedHeadBytes, !attempt.isMesh { key.isForLongHeads = true }
       guard let place = worker.connector.http2Upstream(key, for: self) else { return false }
       attempt.upstream = place
-      if place.isReady { send(on: place) }
+      if place.isReady { send(on: place) } else { info.upstreamAddress = place.addressText }
       return true
     }
     guard key.allowsReuse, !retries.mustOpenNew,
@@ -918,6 +918,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
   private func connectAnew(
     _ key: UpstreamKey, _ host: String, _ port: UInt16, _ cluster: Cluster?, _ security: UpstreamSecurity, http2: Bool
   ) {
+    info.upstreamAddress = ""
     if let address = SocketAddress(endpoint: host, port: port) { return open(key, address, cluster, security, http2: http2) }
     resolve(host, cluster?.discovery) { exchange, address in
       guard let address else {
@@ -973,6 +974,8 @@ final class Exchange: UpstreamObserver, TimerHandler {
         return attemptFailed(UpstreamFailure(.connect(LocalEndpointFence.refusal), isSent: false))
       }
     }
+    // The log has to name this attempt's endpoint even if the connection fails before the request is sent.
+    info.upstreamAddress = address.description
     let policy = cluster?.connectionPool ?? clusterOfLocalCall.map { snapshot.clusters[$0].connectionPool }
     let limits = inboundAdmission?.limits
     let terms = UpstreamConnectionLimits(policy, lease.cluster?.load, limits, application: inboundAdmission?.target.endpoint)
@@ -988,9 +991,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
         for: self)
       guard let opened else { return waitForConnection(policy) }
       attempt.upstream = opened.upstream
-      if opened.isReady { return send(on: opened.upstream) }
-      // The log has to name the endpoint even if the connection fails before the request is sent.
-      info.upstreamAddress = opened.upstream.addressText
+      if opened.isReady { send(on: opened.upstream) }
     } catch {
       attemptFailed(UpstreamFailure(.connect(error), isSent: false))
     }
