@@ -33,7 +33,9 @@ private struct BusyEnd: CustomStringConvertible {
     connection.hear()
     var (triedAt, pause, retransmissions, checkAt) = (firstWrite, firstPause, 0, 0.0)
     for time in stride(from: firstWrite, to: 150, by: Self.step) {
-      let now = Instant.zero + .seconds(time)
+      // A check that came a step late would count as a stall of the node, and delay the end.
+      let checkTime = min(time, max(checkAt, time - Self.step))
+      let now = Instant.zero + .seconds(checkTime)
       if time >= triedAt + pause { (triedAt, pause, retransmissions) = (time, min(pause * 2, pauseMax), retransmissions + 1) }
       if time >= triedAt + roundTrip, !cuts.contains(where: { $0.contains(triedAt) }) { return nil }
       let silence = deaths.first { $0.contains(time) }.map { time - $0.lowerBound }
@@ -45,7 +47,7 @@ private struct BusyEnd: CustomStringConvertible {
         sinceAcknowledgement: .seconds(time - firstWrite))
       let verdict = connection.check(at: now, heardAt: .zero, isAwaited: false, patience: { .seconds(15) }, line: { line })
       if verdict.reach == .lost { return time - firstWrite }
-      checkAt = time + verdict.again.inSeconds
+      checkAt = checkTime + verdict.again.inSeconds
     }
     return .infinity
   }
@@ -80,5 +82,14 @@ private struct BusyEnd: CustomStringConvertible {
   @Test func `gossip that calls the peer back every ten seconds delays the end by one round at most`() throws {
     let deaths = stride(from: 4.0, to: 150, by: 10).map { $0..<$0 + 4 }
     for busy in ends(pauseMax: 3, cuts: [0..<999], deaths: deaths) { #expect(try #require(busy.end) < 21 + 10, "\(busy)") }
+  }
+
+  @Test(arguments: [1.0, 2, 3, 4, 5], [1.0, 5, 9])
+  func `however fast gossip changes its verdict, it adds at most one gap and one try`(alive: Double, dead: Double) throws {
+    let deaths = stride(from: 4.0, to: 150, by: alive + dead).map { $0..<$0 + dead }
+    let (usualEnd, gap, failedTry) = (21.0, 10.0, 3.0 + 1)
+    for busy in ends(pauseMax: 3, cuts: [0..<999], deaths: deaths) {
+      #expect(try #require(busy.end) < usualEnd + gap + failedTry, "\(busy)")
+    }
   }
 }

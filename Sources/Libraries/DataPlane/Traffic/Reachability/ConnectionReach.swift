@@ -141,8 +141,8 @@ public struct ConnectionReach: Sendable {
       } else if peerReturn == .newProcess {
         // A firewall on the restarted host may drop this connection's packets, so that no reset ever comes.
         overdue >= ReachLimits.proofIfRestarted
-      } else if let patience = patience() {
-        silence - line.roundTrip >= max(patience, ReachLimits.lostAfter) && !mayResume(line, at: now)
+      } else if let patience = patience().map({ max($0, ReachLimits.lostAfter) }) {
+        silence - line.roundTrip >= patience && !mayResume(line, after: patience, at: now)
       } else {
         false
       }
@@ -168,10 +168,12 @@ public struct ConnectionReach: Sendable {
 
   /// Before Linux 6.15, TCP doubles its pauses without a useful bound, so a connection stays silent long after a gap. It is
   /// therefore kept until the kernel has tried in vain after the gap's end. Gossip may report a return by way of other nodes,
-  /// so a return earns the connection only that one try, and not its whole patience again.
-  private func mayResume(_ line: Line, at now: Instant) -> Bool {
+  /// so a return earns the connection only that one try, and all returns together add at most one gap to its patience.
+  private func mayResume(_ line: Line, after patience: Duration, at now: Instant) -> Bool {
     guard let unacknowledgedSince else { return false }
     guard let sinceFailedTry = line.sinceFailedTry else { return true }
-    return now - max(unacknowledgedSince + ReachLimits.gapMax, gapEndsAt) < sinceFailedTry
+    let firstGapEnd: Instant = unacknowledgedSince + ReachLimits.gapMax
+    let lastGapEnd: Instant = min(max(firstGapEnd, gapEndsAt), firstGapEnd + patience)
+    return now - lastGapEnd < sinceFailedTry
   }
 }
