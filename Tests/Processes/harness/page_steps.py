@@ -20,6 +20,8 @@ def healthy(count: int, command: str) -> str:
 QUIET = "LINE 2>/dev/null"
 FAILS = "if LINE; then false; fi"
 REPEATED = "until LINE 2>/dev/null; do sleep 0.2; done"
+# `kill` returns while the node's ports still accept connections, which are then reset.
+KILLED = "pid=$(cat .mesh/$node/node.lock); LINE; while grep -qs 'State:.[^Z]' /proc/$pid/task/*/status; do sleep 0.05; done"
 IS_DEAD = shows("members", "^$node .* dead")
 IS_BACK = healthy(12, "services --node $node")
 ROLES_ARE_HELD = [shows("roles", f"^{role} .* alive") for role in ("configuration", "certificate-authority", "discovery")]
@@ -36,6 +38,7 @@ STEPS: dict[str, list[tuple[str, str]]] = {
     "egress": [("call http://127.0.0.9", after("curl -so /dev/null http://127.0.0.9:8000/"))],
     "failover": [
         ("node=$(first voter)", after(shows("members", " voter "))),
+        *[("kill -9 $(cat .mesh/$node/node.lock)", KILLED)] * 2,
         ("mesh-node members --state dead", after(IS_DEAD)),
         ("mesh-node members --state dead", QUIET),
         ("node=$(first leader)", after(IS_BACK, shows("members", " leader "))),
