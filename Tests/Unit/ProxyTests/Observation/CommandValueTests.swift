@@ -109,14 +109,28 @@ import Testing
     #expect(lines.text == "127.0.0.1:\(port)\n")
   }
 
+  private static let absent = Endpoint(
+    key: 2, address: "unix:///absent/socket", port: 0, workload: nil, isLocal: false, mesh: nil,
+    locality: Locality(parsing: ""), priority: 0, weight: 1, health: .healthy)
+
   @Test func `the log names an endpoint whose connection fails at once`() async throws {
-    let absent = Endpoint(
-      key: 1, address: "unix:///absent/socket", port: 0, workload: nil, isLocal: false, mesh: nil,
-      locality: Locality(parsing: ""), priority: 0, weight: 1, health: .healthy)
     let lines = LogLines()
     let options = try Self.logging("%UPSTREAM_HOST%", to: lines)
-    _ = try await TestMesh(endpoints: [absent]).run(options) { TestClient(port: $0).request(Self.get) }
+    _ = try await TestMesh(endpoints: [Self.absent]).run(options) { TestClient(port: $0).request(Self.get) }
     #expect(lines.text.contains("/absent/socket"))
+  }
+
+  @Test func `after a retry the log names the endpoint that has decided the outcome`() async throws {
+    let origin = Origin.serving { _ in HTTPResponse(status: 502) }
+    let retry = RetryPolicy(attempts: 1, conditions: [.gatewayError, .connectFailure], backoff: .milliseconds(1))
+    let mesh = TestMesh(endpoints: [TestMesh.endpoint(origin.port), Self.absent], routes: [TestMesh.route(retry: retry)])
+    let lines = LogLines()
+    _ = try await mesh.run(try Self.logging("%RESPONSE_CODE% %UPSTREAM_HOST%", to: lines)) { port in
+      (0..<8).map { _ in TestClient(port: port).request(Self.get) }
+    }
+    let logged = lines.text.split(separator: "\n")
+    #expect(logged.count == 8)
+    for line in logged { #expect(line.hasPrefix("502") ? line.hasSuffix(":\(origin.port)") : line.hasSuffix("/absent/socket")) }
   }
 
   @Test func `header values know what a response's head knows`() async throws {

@@ -216,7 +216,7 @@ extension Exchange: AccessLogTexts {
     case .userAgent: append(.userAgent, bytes, to: &out)
     case .requestID: append(.requestID, bytes, to: &out)
     case .authority: out.append(bytes.span.extracting(head.authority))
-    case .upstreamHost: out.append(contentsOf: info.upstreamAddress.utf8)
+    case .upstreamHost: out.append(contentsOf: attempt.address.utf8)
     case .upstreamCluster: out.append(contentsOf: clusterName.utf8)
     case .upstreamLocalAddress: out.append(contentsOf: info.upstreamLocalAddress.utf8)
     case .downstreamLocalAddress: out.append(contentsOf: caller.localAddressText.utf8)

@@ -45,6 +45,8 @@ extension Exchange {
   struct Attempt {
     var began = Instant.zero
     var upstream: (any Upstream)?
+    /// The address for logs and traces. A retry that finds no endpoint keeps that of the attempt before, as in Envoy.
+    var address: String = ""
     /// Whether the upstream connection is ready to accept the request.
     var isReady = false
     /// The attempt goes to another node, by mTLS.
@@ -185,7 +187,6 @@ extension Exchange {
     var responseBodyBytes: UInt64 = 0
     var responseHeadBytes: UInt64 = 0
     var serviceMilliseconds: UInt64?
-    var upstreamAddress = ""
     var upstreamLocalAddress = ""
     /// When the last part of the response was passed on, and whether it has a length.
     var responseMoved: Instant = .zero

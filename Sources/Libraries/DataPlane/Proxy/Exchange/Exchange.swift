@@ -878,7 +878,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
     if let address = routing.address { host = address.description }
     if cluster.service == nil { host = state.outsideHost(host, seenBy: peers.sourceLocal) }
     let called = OriginalDestination(host: host, port: asked?.port ?? head.port ?? 80, in: cluster, isAtGateway: isGateway)
-    guard !called.host.isEmpty else { return attemptFailed(UpstreamFailure(.connect(.dns), isSent: false)) }
+    guard !called.host.isEmpty else { return cannotConnect(to: nil, .dns) }
     let port = called.port
     let name = host.hasPrefix("[") ? String(host.dropFirst().dropLast()) : host
     guard admit(toEgress: name, port, of: routing.cluster) else { return }
@@ -903,27 +903,37 @@ final class Exchange: UpstreamObserver, TimerHandler {
     if http2 {
       if head.headers.bytes.count > ProxyLimits.sharedHeadBytes, !attempt.isMesh { key.isForLongHeads = true }
       guard let place = worker.connector.http2Upstream(key, for: self) else { return false }
-      attempt.upstream = place
-      if place.isReady { send(on: place) } else { info.upstreamAddress = place.addressText }
+      attach(place, isReady: place.isReady)
       return true
     }
     guard key.allowsReuse, !retries.mustOpenNew,
       let idle = worker.upstreams.take(key, now: now, mustBeFresh: !head.method.isIdempotent)
     else { return false }
-    attempt.upstream = idle
-    send(on: idle)
+    attach(idle, isReady: true)
     return true
+  }
+
+  /// Gives the attempt its upstream. One that is not ready yet reports when it is.
+  @inline(__always) private func attach(_ upstream: any Upstream, isReady: Bool) {
+    attempt.upstream = upstream
+    attempt.address = upstream.addressText
+    if isReady { send(on: upstream) }
+  }
+
+  /// Fails an attempt that gets no upstream.
+  ///
+  /// - Parameter address: nil if the endpoint's name has none.
+  private func cannotConnect(to address: SocketAddress?, _ why: ProxyError.ConnectFailure) {
+    attempt.address = address?.description ?? ""
+    attemptFailed(UpstreamFailure(.connect(why), isSent: false))
   }
 
   private func connectAnew(
     _ key: UpstreamKey, _ host: String, _ port: UInt16, _ cluster: Cluster?, _ security: UpstreamSecurity, http2: Bool
   ) {
-    info.upstreamAddress = ""
     if let address = SocketAddress(endpoint: host, port: port) { return open(key, address, cluster, security, http2: http2) }
     resolve(host, cluster?.discovery) { exchange, address in
-      guard let address else {
-        return exchange.attemptFailed(UpstreamFailure(.connect(.dns), isSent: false))
-      }
+      guard let address else { return exchange.cannotConnect(to: nil, .dns) }
       exchange.open(key, .ip(address, port: port), cluster, security, http2: http2)
     }
   }
@@ -959,7 +969,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
   ) {
     if cluster?.discovery == .originalDestination {
       guard !worker.listeners.reachesNoServer(at: address, from: caller.port) else {
-        return attemptFailed(UpstreamFailure(.connect(.unreachable), isSent: false))
+        return cannotConnect(to: address, .unreachable)
       }
     }
     if cluster != nil {
@@ -971,11 +981,9 @@ final class Exchange: UpstreamObserver, TimerHandler {
       }
       if inboundAdmission != nil { leaveWorkload() }
       if state.fence.refuses(address, of: cluster?.service, lease.endpoint) {
-        return attemptFailed(UpstreamFailure(.connect(LocalEndpointFence.refusal), isSent: false))
+        return cannotConnect(to: address, LocalEndpointFence.refusal)
       }
     }
-    // The log has to name this attempt's endpoint even if the connection fails before the request is sent.
-    info.upstreamAddress = address.description
     let policy = cluster?.connectionPool ?? clusterOfLocalCall.map { snapshot.clusters[$0].connectionPool }
     let limits = inboundAdmission?.limits
     let terms = UpstreamConnectionLimits(policy, lease.cluster?.load, limits, application: inboundAdmission?.target.endpoint)
@@ -990,10 +998,9 @@ final class Exchange: UpstreamObserver, TimerHandler {
         key, to: address, security, terms, state, http2: http2, within: timeout, preface: attempt.preface, from: origin,
         for: self)
       guard let opened else { return waitForConnection(policy) }
-      attempt.upstream = opened.upstream
-      if opened.isReady { send(on: opened.upstream) }
+      attach(opened.upstream, isReady: opened.isReady)
     } catch {
-      attemptFailed(UpstreamFailure(.connect(error), isSent: false))
+      cannotConnect(to: address, error)
     }
   }
 
@@ -1035,7 +1042,6 @@ final class Exchange: UpstreamObserver, TimerHandler {
   func send(on upstream: any Upstream) {
     phase.beginSending()
     attempt.isReady = true
-    info.upstreamAddress = upstream.addressText
     if peers.inbound != nil || inboundAdmission == nil { markAttempt() }
     if attempt.isMesh {
       if let sourceLocal = peers.sourceLocal, let line = state.sourceLines[sourceLocal] { head.headers.set(line) }
@@ -1473,7 +1479,6 @@ final class Exchange: UpstreamObserver, TimerHandler {
     if routing.facts.hasSession, let key = lease.endpoint?.key {
       routing.stickyField = session.field(after: session.token, at: key)
     }
-    info.upstreamAddress = attempt.upstream?.addressText ?? ""
     info.cause = nil
     info.flags.remove(.upstreamRetryLimitExceeded)
     earlier.handBack()

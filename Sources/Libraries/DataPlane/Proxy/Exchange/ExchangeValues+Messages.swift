@@ -127,10 +127,10 @@ extension ExchangeValues {
         out += name.utf8
         return
       }
-      SocketAddress.append(exchange.info.upstreamAddress, hasPort ? .whole : .address(bits: nil), to: &out)
+      SocketAddress.append(exchange.attempt.address, hasPort ? .whole : .address(bits: nil), to: &out)
     case .tls(_, let fact): upstreamTLS?.append(fact, to: &out)
     case .certificate(_, let owner, let fact): upstreamTLS?.append(owner, fact, to: &out)
-    case .address(.upstream, let part): SocketAddress.append(exchange.info.upstreamAddress, part, to: &out)
+    case .address(.upstream, let part): SocketAddress.append(exchange.attempt.address, part, to: &out)
     case .address(_, let part):
       let text = exchange.attempt.upstream?.localAddressText ?? exchange.info.upstreamLocalAddress
       SocketAddress.append(text, part, to: &out)

@@ -105,7 +105,8 @@ struct RequestTracing {
     trace.isTold = false
     worker.spans.end(attempt, by: recorder, name: labels.attempt, hasFailed: status == 0 || status >= 500) { writer in
       writer.tag("http.protocol", caller.isHTTP2 ? "HTTP/2" : "HTTP/1.1")
-      exchange.info.upstreamAddress.withUTF8 { address in
+      var upstreamAddress: String = exchange.attempt.address
+      upstreamAddress.withUTF8 { address in
         if address.isEmpty { return }
         writer.tag("upstream_address", address.span)
         writer.tag("peer.address", address.span)
