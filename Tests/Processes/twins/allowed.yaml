@@ -101,7 +101,12 @@
 - {pair: release, field: 'allowOrigins.prefix=\*', part: access-control|status|reached, reason: It admitted no origin.}
 - {pair: release, part: status|reached|received, call: x-envoy-retry-on, reason: It was ignored at a public address.}
 - {pair: release, part: version|method|body|grpc-message, field: '=UPGRADE|useClientProtocol', reason: Within a node they changed the protocol of the application.}
-- {pair: release, part: grpc-status, values: None$, field: '=UPGRADE|useClientProtocol', reason: A gRPC call lost its status on HTTP/1.1.}
+- pair: release
+  part: ^response grpc-status$
+  values: None$
+  call: ^POST grpc
+  field: ^Sidecar.*(=UPGRADE|useClientProtocol)
+  reason: A gRPC call went on with HTTP/1.1 and lost its trailers, although the Sidecar asked for HTTP/2.
 - pair: release
   part: body|grpc-message
   values: 'RST_STREAM.* \| .*connection termination'
