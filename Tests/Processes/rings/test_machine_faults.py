@@ -323,6 +323,19 @@ def stalled_disks_are_named_in_every_view(lab):
 
 
 @case()
+def a_voter_whose_disk_hangs_enforces_a_policy_that_follows_large_changes(lab):
+    leader, follower, _ = lab.places()
+    lab.machines.set_disk("stall", follower)
+    for number in range(10):
+        large = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": f"large-{number}"}, "data": {"text": "x" * 200_000}}
+        lab.put("a large change", leader, large)
+    lab.put("the policy", leader, DENY)
+    lab.await_pages(403, follower)
+    lab.machines.set_disk(None, follower)
+    lab.await_silence()
+
+
+@case()
 def full_disks_leave_the_nodes_ready(lab):
     def limit(size):
         for process in lab.processes.values():
