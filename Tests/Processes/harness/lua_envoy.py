@@ -21,6 +21,13 @@ def make_certificates(folder):
                         "-keyout", f"{name}.key", "-out", f"{name}.pem", *(signed if names else [])], cwd=folder, capture_output=True, check=True)
 
 
+def server_secret(folder, name, namespace):
+    """The Secret with which a gateway serves the certificates of `make_certificates`, and verifies clients."""
+    files = {"tls.crt": "server.pem", "tls.key": "server.key", "ca.crt": "ca.pem"}
+    return {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name, "namespace": namespace},
+            "stringData": {key: (folder / file).read_text() for key, file in files.items()}}
+
+
 @contextlib.contextmanager
 def envoy(site, script, folder):
     def place(port):

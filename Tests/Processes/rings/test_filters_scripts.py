@@ -65,9 +65,7 @@ def test_a_script_gets_the_same_results_as_in_envoy(site, tmp_path):
 
     lua_envoy.make_certificates(tmp_path)
     script, port = (APPS / "envoy_api.lua").read_text(), lua_envoy.PORT + 2
-    files = {"tls.crt": "server.pem", "tls.key": "server.key", "ca.crt": "ca.pem"}
-    secret = resource("Secret", "shop", stringData={key: (tmp_path / name).read_text() for key, name in files.items()})
-    secret["metadata"]["namespace"] = "istio-system"
+    secret = lua_envoy.server_secret(tmp_path, "shop", "istio-system")
     gateway = resource("Gateway", "shop", selector={"istio": "ingressgateway"}, servers=[
         {"port": {"number": port, "name": "http", "protocol": "HTTP"}, "hosts": ["*"]},
         {"port": {"number": port + 1, "name": "https", "protocol": "HTTPS"}, "hosts": ["*"], "tls": {"mode": "OPTIONAL_MUTUAL", "credentialName": "shop"}},

@@ -299,9 +299,7 @@ def test_envoy_gateway_tells_a_clients_chain_like_a_node(mesh, tmp_path):
     context = ssl.create_default_context(cafile=tmp_path / "ca.pem")
     context.check_hostname = False
     context.load_cert_chain(tmp_path / "client.pem", tmp_path / "client.key")
-    files = {"tls.crt": "server.pem", "tls.key": "server.key", "ca.crt": "ca.pem"}
-    secrets = [{"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "mutual", "namespace": namespace},
-                "stringData": {key: (tmp_path / name).read_text() for key, name in files.items()}} for namespace in ("default", "istio-system")]
+    secrets = [lua_envoy.server_secret(tmp_path, "mutual", namespace) for namespace in ("default", "istio-system")]
     server = {"port": {"number": 8443, "name": "https", "protocol": "HTTPS"}, "hosts": ["*"], "tls": {"mode": "MUTUAL", "credentialName": "mutual"}}
     route = {"hosts": ["web.test"], "gateways": ["mutual"], "http": [{"route": [{"destination": {"host": "web", "subset": "v1"}}]}]}
     mesh.apply(mesh_config(PROVIDERS + "defaultConfig: {proxyHeaders: {setCurrentClientCertDetails: {chain: true}}}"))
