@@ -72,7 +72,7 @@
 - {pair: envoy, part: x-forwarded-proto|x-envoy-, call: carried, reason: 'The same, and it takes what comes inside a TCP route for the word of a proxy.'}
 - {pair: envoy, part: path$, values: '\[''//[?'']', reason: Envoy does not merge a path of nothing but slashes.}
 - {pair: envoy, part: path$|status, field: 'normalization=NONE and EDGE|[sS]lashes', reason: The node resolves dot segments wherever it treats slashes.}
-- {pair: envoy, part: set-cookie, call: fail once|hang up, reason: Envoy sets its cookie once for each attempt.}
+- {pair: envoy, part: set-cookie, call: "'fail|hang up", reason: Envoy sets its cookie once for each attempt.}
 - {pair: envoy, part: x-forwarded-client-cert, field: AllowInsecureFallback, reason: Envoy is not told to ask for a certificate that it need not verify.}
 - {pair: envoy, part: reached|attempt-count, call: hang up, reason: Between Envoys a reset of the application is a 503 like any other.}
 - {pair: envoy, part: x-request-id|attempt-count, field: (requestId|attemptCount).disabled, reason: 'An Envoy gateway that writes none leaves the client''s.'}
