@@ -88,6 +88,22 @@ import Testing
     #expect(bad.requests.count <= 3 + 2, "as many as were under way")
   }
 
+  @Test(arguments: [false, true], [0, 1])
+  func `an endpoint is ejected after as many errors, whether or not they are retried`(isGRPC: Bool, retries: Int) async throws {
+    let bad = Origin.serving { _ in
+      isGRPC ? HTTPResponse(status: 200, headers: [HTTPField("grpc-status", "14")]) : HTTPResponse(status: 502)
+    }
+    let good = Origin.text("good")
+    let retry = RetryPolicy(attempts: retries, conditions: [.gatewayError, .grpcUnavailable], backoff: .milliseconds(1))
+    var mesh = TestMesh(routes: [TestMesh.route(retry: retry)])
+    var cluster = mesh.cluster(endpoints: [TestMesh.endpoint(bad.port, key: 1), TestMesh.endpoint(good.port, key: 2)])
+    cluster.outlierDetection = OutlierPolicy(consecutive5xx: 3, baseEjectionTime: .seconds(3600), maxEjectionPercent: 100)
+    mesh.clusters = [cluster]
+    let request = "GET / HTTP/1.1\r\nHost: reviews\r\n\(isGRPC ? "Content-Type: application/grpc\r\n" : "")\r\n"
+    _ = try await mesh.run { port in (0..<60).map { _ in TestClient(port: port).request(request)?.status } }
+    #expect(bad.requests.count == 3)
+  }
+
   @Test func `a mirror that never answers delays nobody`() async throws {
     let origin = Origin.text("here")
     let stuck = Origin { _, wire in while !wire.receive().isEmpty {} }

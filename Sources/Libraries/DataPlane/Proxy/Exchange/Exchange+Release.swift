@@ -6,19 +6,8 @@ import Traffic
 // Counts attempts for the canary analysis of a release. Other requests pay only for checking the endpoint's `side`.
 extension Exchange {
   /// Counts the current attempt, if its endpoint is part of a release. `status` is 0 if no response came.
-  @inline(__always) func countForRelease(status: Int) {
-    if let side = lease.endpoint?.side { count(at: side, status: UInt16(clamping: status)) }
-  }
-
-  /// Counts an attempt whose response is discarded for a retry. All other attempts have been counted already.
-  func countForRelease(dropped outcome: AttemptOutcome) {
-    switch outcome {
-    // Skip rejections by a local workload, which have no upstream and were already counted.
-    case .response(let response) where attempt.upstream != nil:
-      if let side = lease.endpoint?.side { count(at: side, status: response.status, grpcStatus: response.grpcStatus) }
-    case .notProcessed: countForRelease(status: 0)
-    default: break
-    }
+  @inline(__always) func countForRelease(status: Int, grpcStatus: UInt8? = nil) {
+    if let side = lease.endpoint?.side { count(at: side, status: UInt16(clamping: status), grpcStatus: grpcStatus) }
   }
 
   /// Handles a client that disconnects from a silent response. With a content length, that counts as a stall. Without one it may

@@ -1632,7 +1632,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
     retries.failures = pastRequests.failures(adding: outcome)
     RequestEntry(exchange: self).count(retried: outcome)
     info.cause = nil
-    countForRelease(dropped: outcome)
+    settleAttempt(dropped: outcome)
     dropUpstream()
     if trace != nil { tracing.endAttemptSpan(after: outcome) }
     releaseAttempt()
@@ -1654,6 +1654,19 @@ final class Exchange: UpstreamObserver, TimerHandler {
   func settleAttempt(status: Int) {
     lease.report(HostResult(status: status), at: now)
     if !phase.isResponding { countForRelease(status: status) }
+  }
+
+  /// Settles an attempt whose response is discarded for a retry. Attempts without a response have been settled already.
+  private func settleAttempt(dropped outcome: AttemptOutcome) {
+    switch outcome {
+    // So have the rejections by a local workload, which have no upstream.
+    case .response(let response) where attempt.upstream != nil:
+      let status: Int = GRPCStatus.http(response.status, grpcStatus: isGRPC ? response.grpcStatus : nil)
+      lease.report(HostResult(status: status), at: now)
+      countForRelease(status: Int(response.status), grpcStatus: response.grpcStatus)
+    case .notProcessed: countForRelease(status: 0)
+    default: break
+    }
   }
 
   /// Takes back an attempt that has not reached its endpoint, so that it counts against no limit.

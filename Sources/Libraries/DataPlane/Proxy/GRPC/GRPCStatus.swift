@@ -6,6 +6,9 @@ import Primitives
 enum GRPCStatus {
   static let deadlineExceeded: UInt8 = 4
 
+  /// The status that outlier detection sees of a response. A failed gRPC call has the HTTP status 200.
+  static func http(_ status: UInt16, grpcStatus: UInt8?) -> Int { status == 200 ? grpcStatus.map(http) ?? 200 : Int(status) }
+
   /// Maps a gRPC status to the HTTP status used for outlier detection (Envoy, "grpc_to_http").
   static func http(_ status: UInt8) -> Int {
     switch status {

@@ -440,7 +440,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
 
   func upstreamEnded(trailers: HeaderBlock?) {
     if terms.isGRPC, let trailers, result.grpcStatus == nil { result.grpcStatus = GRPCStatus.read(trailers) }
-    settle(status: terms.isGRPC && result.status == 200 ? result.grpcStatus.map(GRPCStatus.http) ?? 200 : Int(result.status))
+    settle(status: GRPCStatus.http(result.status, grpcStatus: terms.isGRPC ? result.grpcStatus : nil))
     // The connection needs no clean-up: it is already back in its pool, or closed.
     upstream = nil
     end(nil, trailers: trailers)
