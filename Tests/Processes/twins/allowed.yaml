@@ -13,7 +13,7 @@
   values: None
   call: got [345]|^POST grpc
   reason: A reply of the workload's side is an upstream's response only between nodes, so only there is it timed and renamed, and begins a session.
-- {pair: node, part: ' (server|x-envoy-upstream-service-time|x-script)$', field: filters.externalAuth|action=CUSTOM, reason: The same holds for an authorizer's answer.}
+- {pair: node, part: ' (server|x-envoy-upstream-service-time|x-script|x-ratelimit-.*)$', field: filters.externalAuth|action=CUSTOM, reason: The same holds for an authorizer's answer.}
 - {pair: node|envoy|release, part: body|grpc-message, values: retried and the latest, reason: The text of a 503 counts the attempts of the node that writes it.}
 - pair: node|version|capture|age|envoy|release
   part: reached
