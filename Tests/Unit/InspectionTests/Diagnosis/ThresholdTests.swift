@@ -48,6 +48,38 @@ import Testing
     #expect(found.map(\.workloads) == [[]])
   }
 
+  /// Seven failures a minute are too few to locate, and less than 2 % of all calls.
+  @Test(arguments: [6, 90]) func `a few steady failures of one replica stay reported`(calmSteps: Int) {
+    let replicas = (1...2).map { CalledMesh.source("web", "api", replica: "api-\($0)") }
+    var mesh = CalledMesh()
+    mesh.steps(calmSteps) { for source in replicas { $0.call(source, 30) } }
+    for step in 1...40 {
+      let failures: UInt64 = step % 6 == 0 ? 2 : 1
+      mesh.steps(1) {
+        $0.call(replicas[0], failures, failed)
+        $0.call(replicas[0], 30 - failures)
+        $0.call(replicas[1], 30)
+      }
+      #expect(step < 12 || mesh.problems.map(\.workloads) == [["default/api-1@n2"]], "\(step)")
+    }
+  }
+
+  @Test(arguments: [[UInt64(0), 0], [1, 1], [0, 5]])
+  func `a replica is not blamed for its earlier failures`(laterFailures: [UInt64]) {
+    let replicas = (1...2).map { CalledMesh.source("web", "api", replica: "api-\($0)") }
+    var mesh = CalledMesh()
+    for failures in [[0, 0], [30, 0], laterFailures] {
+      mesh.steps(12) {
+        for (source, count) in zip(replicas, failures) {
+          $0.call(source, count, failed)
+          $0.call(source, 30 - count)
+        }
+      }
+    }
+    #expect(!mesh.problems.flatMap(\.workloads).contains("default/api-1@n2"))
+    #expect(mesh.problems.isEmpty == (laterFailures == [0, 0]))
+  }
+
   @Test func `a service that has hung since its first call is an error`() {
     var mesh = CalledMesh()
     mesh.steps(6) { $0.call(api, 40, left, taking: 3_000) }

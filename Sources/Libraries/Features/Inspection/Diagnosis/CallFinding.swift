@@ -55,8 +55,7 @@ struct CallFinding: Sendable {
     result = results.max { ($0.value, $0.key.packed) < ($1.value, $1.key.packed) }?.key ?? badRows[0].result
     service = badRows[0].source.called
     let outsideScope: [JudgedRow] = all.filter { place?.contains($0.source) == false }
-    // A call with an empty value in the scope's dimension may lie on either side, and is left out.
-    elsewhere = outsideScope.filter { place?.dimension.value(of: $0.source) != "" }.tally(periods)
+    elsewhere = all.filter { place?.excludes($0.source) == true }.tally(periods)
     let atOtherReplicas: [JudgedRow] = outsideScope.filter { !$0.source.replica.isEmpty && $0.tally(periods).requests > 0 }
     hasSubstitutes = Set(badRows.map(\.source.route)).isSubset(of: atOtherReplicas.map(\.source.route))
     isOfNetwork = symptom == .networkFailure

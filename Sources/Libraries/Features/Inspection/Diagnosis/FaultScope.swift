@@ -36,15 +36,30 @@ struct FaultScope: Hashable, Sendable {
   static let contrast: Double = 4
 
   func contains(_ source: CallSource) -> Bool { values.contains(dimension.value(of: source)) }
+
+  /// A call with an empty value in the scope's dimension may lie on either side, so it is neither contained nor excluded.
+  func excludes(_ source: CallSource) -> Bool { !contains(source) && !dimension.value(of: source).isEmpty }
 }
 
 extension FaultScope {
+  /// Locates the present failures. A minute's failures may be too few for that, however long the fault lasts. The older failures
+  /// then locate it, provided that the present ones lie in the same scope.
+  init?(of rows: [JudgedRow]) {
+    func scope(in periods: Range<Int>) -> FaultScope? { FaultScope(explaining: rows.map { ($0.source, $0.tally(periods)) }) }
+    let present: Range<Int> = rows.present
+    guard let found = scope(in: present) ?? scope(in: 0..<CallBreakdown.Row.periodCount) else { return nil }
+    let inside: Tally = rows.filter { found.contains($0.source) }.tally(present)
+    let outside: Tally = rows.filter { found.excludes($0.source) }.tally(present)
+    guard inside.failures > 0, outside.requests > 0, inside.share >= Self.contrast * outside.share else { return nil }
+    self = found
+  }
+
   /// Finds the smallest scope that explains the failures; nil if the failures are spread over all calls.
   ///
   /// The values of each dimension are split into a worse and a better group. A split's score is the evidence that the two
   /// groups differ, minus the logarithm of the number of possible splits of that size (minimum description length). So one
   /// failing node is a better explanation than the three replicas on that node.
-  init?(explaining calls: [(source: CallSource, tally: Tally)]) {
+  private init?(explaining calls: [(source: CallSource, tally: Tally)]) {
     let splits = Dimension.allCases.compactMap { Self.bestSplit(of: calls, by: $0) }
     guard let best = splits.max(by: { $0.score < $1.score }), best.score >= Tally.notableEvidence else { return nil }
     self = splits.filter { $0.inside == best.inside }.min { $0.values.count < $1.values.count } ?? best

@@ -53,14 +53,13 @@ struct ServiceDiagnosis: Sendable {
     var rest = all
     var found: [CallFinding] = []
     for _ in 0..<Self.placesMax where rest.tally(0..<CallBreakdown.Row.minute).failures > 0 {
-      let periods = rest.present
-      let place = FaultScope(explaining: rest.map { ($0.source, $0.tally(periods)) })
+      let place = FaultScope(of: rest)
       if let finding = CallFinding(symptom, at: place, among: rest).flatMap({ confirmed($0, among: all) }) {
         found.append(finding)
       }
       guard let place else { break }
       // Also drop calls of unknown scope, which may lie in it: those from older nodes, or from before a path was known to fail.
-      rest.removeAll { place.contains($0.source) || place.dimension.value(of: $0.source).isEmpty }
+      rest.removeAll { !place.excludes($0.source) }
     }
     return found
   }
