@@ -1,3 +1,4 @@
+import Glibc
 import Networking
 import Testing
 
@@ -21,6 +22,22 @@ import Testing
   ])
   func `a unit whose application is elsewhere names what to attach`(command: String, properties: String, advice: String) {
     #expect(obstacle(command, properties)?.contains(advice) == true)
+  }
+
+  @Test(.enabled(if: ControlGroup.mountPoint.map { access($0, W_OK) == 0 } == true, "a control group needs root"))
+  func `a job that has just ended has not left its unit`() throws {
+    let group = try ControlGroup("mesh-test-job-\(getpid())")
+    let directory = try #require(ControlGroup.mountPoint) + group.description
+    let words: [String] = ["sh", "-c", "/bin/mkdir \(directory) && echo $$ > \(directory)/cgroup.procs"]
+    let arguments = words.map { strdup($0) }
+    defer { for argument in arguments { free(argument) } }
+    var (job, end) = (pid_t(0), siginfo_t())
+    try #require(posix_spawn(&job, "/bin/sh", nil, nil, arguments + [nil], [nil]) == 0)
+    defer { waitpid(job, nil, 0) }
+    waitid(P_PID, id_t(job), &end, WEXITED | WNOWAIT)
+    #expect(obstacle("/opt/a", "MainPID=\(job)\nControlGroup=/other")?.contains("has moved") == true)
+    group.remove()
+    #expect(obstacle("/opt/a", "MainPID=\(job)\nControlGroup=\(group)") == nil)
   }
 
   @Test func `only shares that are set go to the slice`() {

@@ -126,9 +126,9 @@ public struct UnitFacts: Sendable {
   private var escapedProcess: String? {
     guard let process = pid_t(self["MainPID"]), process > 0 else { return nil }
     if Self.isThisNetwork("/proc/\(process)/ns/net") == false { return inOwnNetwork("process \(process) is in it") }
-    guard let actual = ControlGroup(ofProcess: process), let own = try? ControlGroup(self["ControlGroup"]),
-      !own.contains(actual)
-    else { return nil }
+    // A job that has just ended still names a group, which no longer exists.
+    guard let actual = ControlGroup(ofProcess: process), actual.id != nil else { return nil }
+    guard let own = try? ControlGroup(self["ControlGroup"]), !own.contains(actual) else { return nil }
     return "the main process of \(service) has moved to the control group \(actual), as PAMName= and su make it; "
       + "capture its user: mesh-node run --capture host --user NAME"
   }
