@@ -563,9 +563,10 @@ def host_has_a_wrong_mtu(scene: Scene) -> Steps:
 
 @fault("n3", wrong=f"{BLAMES_APPLICATION}|^\\w+: front ")
 def host_loses_a_quarter_of_its_packets(scene: Scene) -> Steps:
-    scene.app("front").manner = lambda _: 200 if scene.workloads["front"].get("ledger", timeout=0.6) == 200 else 500
+    # About 2 % of the calls to ledger time out. With one such call for each request, front would hover around the threshold of 2 %.
+    scene.app("front").manner = lambda _: 200 if all(scene.workloads["front"].get("ledger", timeout=0.6) == 200 for _ in range(3)) else 500
     scene.replicas("ledger", 2)
-    calls = scene.calls("front", rate=6)
+    calls = scene.calls("front", rate=2)
     yield
     shell("n3", "nft 'table inet fault { chain out { type filter hook postrouting priority 0; oif eth0 numgen random mod 4 0 drop; }; }'")
     scene.lab.drop("n3", "iif eth0 numgen random mod 4 0")
