@@ -72,14 +72,20 @@ struct CallChains {
     return trail.hops.dropFirst().lazy.compactMap(lookup.index).first.flatMap { isOpen($0) ? $0 : nil }
   }
 
-  /// The number of a dependency's bad calls that came from the replicas which `finding` is about.
+  /// The number of a dependency's bad calls that came from the replicas which `finding` is about. One fault may fail calls in
+  /// several ways, so the other failures in the dependency's scope count too.
   private func badCalls(of dependency: CallFinding, from finding: CallFinding, in periods: Range<Int>) -> UInt64 {
     // An empty node name means that the node is unknown, and so matches any node.
     let nodes = Set(finding.badRows.map(\.source.toNode))
-    return dependency.badCalls(in: periods) { row in
+    let rows: [JudgedRow] = dependency.rows.filter { row in
       let isFromThere: Bool = nodes.contains("") || row.source.fromNode.isEmpty || nodes.contains(row.source.fromNode)
       return row.source.caller == finding.service && row.result.kind != .retriedAttempt && isFromThere
     }
+    let withAllFailures: [JudgedRow] = rows.map { row in
+      let hasFailed: Bool = row.result.kind == .request && row.result.answer == .failure
+      return hasFailed ? JudgedRow(row.row, dependency.symptom, badAbove: 0) : row
+    }
+    return withAllFailures.tally(periods).failures
   }
 
   private func mayExplain(_ dependency: CallFinding, _ finding: CallFinding) -> Bool {
