@@ -3,8 +3,8 @@ import Primitives
 
 /// Detects from large Raft messages that the leader is bringing this node up to date, so that the node need not pull entries too.
 struct CatchUpWatch {
-  /// The number of useless messages at which this node pulls after all. A broken link or a new leader repeats one or two, but a
-  /// leader of 0.5.0 fills a slow link with copies, and may never finish.
+  /// By how many the useless messages must outnumber the useful ones for this node to pull after all. Each broken link or new
+  /// leader repeats one or two, but a leader of 0.5.0 fills a slow link with copies, and may never finish.
   private static let repeatsMax: Int = 3
 
   private var until: Instant = .zero
@@ -17,8 +17,8 @@ struct CatchUpWatch {
     until = now + ClusterLimits.catchUpPause
   }
 
-  /// Records that the last large message contained nothing new.
-  mutating func noteRepeat() { repeats += 1 }
+  /// Records whether the last large message contained anything new.
+  mutating func noteOutcome(isRepeat: Bool) { repeats = isRepeat ? repeats + 1 : max(0, repeats - 1) }
 
   func isUnderWay(at now: Instant) -> Bool { now < until && repeats < Self.repeatsMax }
 }

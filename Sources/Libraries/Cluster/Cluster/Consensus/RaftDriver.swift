@@ -205,7 +205,7 @@ final class RaftDriver: TimerHandler, TurnHandler {
     let now = EventLoop.monotonicNow()
     catchUp.noteLargeMessage(in: message.term, at: now)
     feed(.received(message, from: peer))
-    if (raft.status.last, raft.arrivedSnapshotBytes) == progressBefore { catchUp.noteRepeat() }
+    catchUp.noteOutcome(isRepeat: (raft.status.last, raft.arrivedSnapshotBytes) == progressBefore)
   }
 
   /// Whether the leader is bringing this node up to date through Raft. If the disk hangs, the leader soon stops sending.
