@@ -101,6 +101,17 @@ struct RaftSlowLinkTests {
     #expect(sent == Self.missedBytes + 8000)
   }
 
+  /// The old link still carries the chunk when a new one takes its place.
+  @Test(arguments: 3...6) func `a chunk that a question overtakes is repeated, and no later one`(replacedAt: Int) {
+    var bench = benchWithAbsentVoter(isCompacted: true)
+    let sent: Int = catchUp(&bench) { _, link, step in
+      if step == replacedAt { link.urgent.append(link.bulk.removeLast()) }
+      // Heartbeats are answered between the answers to the questions.
+      for index in link.bulk.indices.dropFirst() { link.bulk[index].bytesLeft = max(link.bulk[index].bytesLeft, 300) }
+    }
+    #expect(sent == Self.missedBytes + 8000)
+  }
+
   @Test func `a follower that doubts its leader meanwhile keeps the chunks that it has`() {
     var bench = benchWithAbsentVoter(isCompacted: true)
     let sent: Int = catchUp(&bench) { bench, _, step in

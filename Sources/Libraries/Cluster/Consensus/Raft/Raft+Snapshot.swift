@@ -81,8 +81,9 @@ extension Raft {
     if case .snapshot(position, let sentOffset, var questions) = progress.state {
       let isLost: Bool = offset == sentOffset && questions.beforeChunk == 0 && questions.afterChunk > 0
       if offset != sentOffset || isLost {
-        // The questions that are still unanswered now precede the chunk that is sent next.
-        let unanswered: Int = questions.afterChunk - (isLost ? 1 : 0)
+        // The questions that are still unanswered now precede the chunk that is sent next. A chunk that seems lost may only have
+        // been overtaken, and is then answered twice. That further answer takes the place of the question just answered.
+        let unanswered: Int = questions.beforeChunk + questions.afterChunk
         progress.state = .snapshot(position, offset: offset, Progress.Questions(beforeChunk: unanswered))
         sendChunk(bytesMax: chunkBytes, to: peer, &progress, into: &effects)
       } else {
