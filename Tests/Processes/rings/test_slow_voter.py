@@ -10,6 +10,10 @@ from machines import Machines
 from mesh import Mesh, UnixConnection, eventually
 from objects import document
 
+# A node that starts pulls a few pages before Raft's data arrives, and its link may be replaced. That costs over a megabyte, however
+# much was missed, and must not decide.
+MISSED = [document("ConfigMap", f"m{number}", version="v1") | {"data": {"text": "x" * 10_000}} for number in range(580)]
+MISSED_BYTES = len(json.dumps(MISSED))
 # Enough for the leader to compact its log, so that it has to send a snapshot.
 SMALL_CHANGES = 2100
 
@@ -45,22 +49,17 @@ def repeat_a_change(mesh, node, count):
 
 
 # At the last rate, a page of entries takes longer than an observer waits at first.
-# A node that starts may have its link replaced, which reorders messages. Raft then repeats up to a megabyte of entries, however
-# many were missed. So the first two cases miss enough that this does not decide.
-@pytest.mark.parametrize(("voters", "objects", "small_changes", "rate", "sync_milliseconds"),
-                         [(3, 580, 0, "1mbit", None), (3, 580, 0, "1mbit", "100"), (3, 290, SMALL_CHANGES, "1mbit", None),
-                          (1, 290, 0, "600kbit", None)],
+@pytest.mark.parametrize(("voters", "small_changes", "rate", "sync_milliseconds"),
+                         [(3, 0, "1mbit", None), (3, 0, "1mbit", "100"), (3, SMALL_CHANGES, "1mbit", None), (1, 0, "600kbit", None)],
                          ids=["entries", "slow-disk", "snapshot", "observer"])
-def test_what_it_has_missed_is_sent_about_once(mesh_node, own_host, voters, objects, small_changes, rate, sync_milliseconds):
-    missed = [document("ConfigMap", f"m{number}", version="v1") | {"data": {"text": "x" * 10_000}} for number in range(objects)]
-    missed_bytes = len(json.dumps(missed))
+def test_what_it_has_missed_is_sent_about_once(mesh_node, own_host, voters, small_changes, rate, sync_milliseconds):
     with Mesh(mesh_node, nodes=3, gateways=(), voters=voters) as mesh:
         mesh.start()
         leader = eventually(lambda: mesh.json("status")["consensus"].get("leader"), "there is a leader")
         absent = next(node for node in mesh.addresses if node != leader)
         mesh.kill(absent)
-        for start in range(0, len(missed), 10):
-            mesh.apply(*missed[start:start + 10], node=leader, options=())
+        for start in range(0, len(MISSED), 10):
+            mesh.apply(*MISSED[start:start + 10], node=leader, options=())
         repeat_a_change(mesh, leader, small_changes)
         wanted = revision(mesh, leader)
 
@@ -69,7 +68,7 @@ def test_what_it_has_missed_is_sent_about_once(mesh_node, own_host, voters, obje
 
         def limit():
             """A busy machine can cause an election. The new leader repeats what was under way, and has a snapshot of its own."""
-            return 1.6 * missed_bytes + (term() - first_term) * (missed_bytes if small_changes else 1 << 19)
+            return 1.6 * MISSED_BYTES + (term() - first_term) * (MISSED_BYTES if small_changes else 1 << 19)
 
         def is_over():
             # Each look starts two programs, which would otherwise take a core from the nodes.
@@ -84,7 +83,7 @@ def test_what_it_has_missed_is_sent_about_once(mesh_node, own_host, voters, obje
             began = time.monotonic()
             mesh.start_node(absent)
             eventually(is_over, f"{absent} has caught up", 300)
-            print(f"{carried_bytes()} bytes for {missed_bytes}, in {time.monotonic() - began:.0f} s and {term() - first_term + 1} terms")
+            print(f"{carried_bytes()} bytes for {MISSED_BYTES}, in {time.monotonic() - began:.0f} s and {term() - first_term + 1} terms")
             assert carried_bytes() <= limit()
         finally:
             subprocess.run(["tc", "qdisc", "delete", "dev", "lo", "root"], check=True)
