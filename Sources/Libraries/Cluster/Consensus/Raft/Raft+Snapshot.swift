@@ -81,8 +81,8 @@ extension Raft {
     if case .snapshot(position, let sentOffset, var questions) = progress.state {
       let isLost: Bool = offset == sentOffset && questions.beforeChunk == 0 && questions.afterChunk > 0
       if offset != sentOffset || isLost {
-        // The questions that are still unanswered now precede the chunk that is sent next. A chunk that seems lost may only have
-        // been overtaken, and is then answered twice. That further answer takes the place of the question just answered.
+        // The questions that are still unanswered now precede the chunk that is sent next. If a chunk only seems lost, both of
+        // its copies are answered. To allow for the extra answer, the question that has shown the loss stays counted.
         let unanswered: Int = questions.beforeChunk + questions.afterChunk
         progress.state = .snapshot(position, offset: offset, Progress.Questions(beforeChunk: unanswered))
         sendChunk(bytesMax: chunkBytes, to: peer, &progress, into: &effects)
