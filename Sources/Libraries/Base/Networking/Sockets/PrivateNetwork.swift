@@ -60,7 +60,7 @@ public final class PrivateNetwork: Sendable {
     for descriptor in SocketPool.receive(connection.descriptor, within: SocketLimits.privateNetworkTimeout) ?? [] {
       if let port = Socket.address(descriptor, getsockname)?.port {
         if let former = listening.updateValue(descriptor, forKey: port) { close(former) }
-      } else if Self.netlinkProtocol(of: descriptor) == ListenerTable.netlinkProtocol {
+      } else if Self.netlinkProtocol(of: descriptor) == SocketDump.netlinkProtocol {
         table = ListenerTable(adopting: descriptor)
       } else {
         queueSockets.append(descriptor)

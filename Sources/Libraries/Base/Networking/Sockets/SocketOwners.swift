@@ -9,7 +9,6 @@ public final class SocketOwners {
   private let message = UnsafeMutableRawBufferPointer.allocate(byteCount: Response.bytes, alignment: 8)
 
   // From linux/netlink.h, linux/sock_diag.h and linux/inet_diag.h.
-  private static let sockDiag: Int32 = 4
   private static let byFamily: UInt16 = 20
   private static let isRequest: UInt16 = 1
   private static let loopbackInterface: UInt32 = 1
@@ -54,10 +53,7 @@ public final class SocketOwners {
     guard case .ip(let source, let sourcePort) = peer, case .ip(let destination, let destinationPort) = local else {
       return nil
     }
-    if descriptor < 0 {
-      let type = Int32(SOCK_RAW.rawValue) | Int32(SOCK_NONBLOCK.rawValue) | Int32(SOCK_CLOEXEC.rawValue)
-      descriptor = socket(AF_NETLINK, type, Self.sockDiag)
-    }
+    if descriptor < 0 { descriptor = SocketDump.openSocket() }
     sequence &+= 1
     message.initializeMemory(as: UInt8.self, repeating: 0)
     put(UInt32(Request.bytes), at: Header.length)

@@ -9,11 +9,13 @@ enum ProcessTree {
 
   /// The users of the descendants of each process.
   static func users(below roots: Set<pid_t>) -> [pid_t: Set<uid_t>] {
-    let all = entries(of: fileNames(in: "/proc").compactMap { pid_t($0) })
+    var parents: [pid_t: pid_t] = [:]
+    for id in fileNames(in: "/proc").compactMap({ pid_t($0) }) { parents[id] = CallingProcess.parent(of: id) }
     var users: [pid_t: Set<uid_t>] = [:]
-    for process in all.values {
-      let ancestors = sequence(first: process.parent) { all[$0]?.parent }.prefix(WorkloadLimits.lineageMax)
-      if let root = ancestors.first(where: roots.contains) { users[root, default: []].insert(process.user) }
+    for (id, parent) in parents {
+      let ancestors = sequence(first: parent) { parents[$0] }.prefix(WorkloadLimits.lineageMax)
+      guard let root = ancestors.first(where: roots.contains), let user = CallingProcess(id: id).user else { continue }
+      users[root, default: []].insert(user)
     }
     return users
   }

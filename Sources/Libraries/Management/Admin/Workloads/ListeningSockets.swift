@@ -14,7 +14,7 @@ package struct ListeningSockets {
   /// TCP only.
   package static var ofThisHost: ListeningSockets {
     var sockets = ListeningSockets()
-    for path in lists { sockets.add(lines(of: path, listenersOnly: true)) }
+    for path in ["/proc/net/tcp", "/proc/net/tcp6"] { sockets.add(lines(of: path, listenersOnly: true)) }
     return sockets
   }
 
@@ -24,17 +24,15 @@ package struct ListeningSockets {
     return sockets
   }
 
-  private static let lists = ["/proc/net/tcp", "/proc/net/tcp6"]
-
   /// The users that have a connection to each of these addresses.
   static func clients(of servers: Set<SocketAddress>) -> [SocketAddress: Set<uid_t>] {
     var users: [SocketAddress: Set<uid_t>] = [:]
-    for line in lists.flatMap({ lines(of: $0, listenersOnly: false).split(separator: 0x0A) }) {
-      guard let socket = KernelSocket(line), socket.state == .established, case .ip(let host, let port) = socket.remote
-      else { continue }
-      let everywhere = SocketAddress.ip(host.isV6 ? .v6(high: 0, low: 0) : .any, port: port)
-      let places = host.isLoopback || host == socket.local.ip ? [socket.remote, everywhere] : [socket.remote]
-      if let server = places.first(where: servers.contains) { users[server, default: []].insert(socket.owner) }
+    for connection in OpenConnection.all ?? [] {
+      let host: IPAddress = connection.remoteAddress
+      let called = SocketAddress.ip(host, port: connection.remotePort)
+      let everywhere = SocketAddress.ip(host.isV6 ? .v6(high: 0, low: 0) : .any, port: connection.remotePort)
+      let places = host.isLoopback || host == connection.localAddress ? [called, everywhere] : [called]
+      if let server = places.first(where: servers.contains) { users[server, default: []].insert(connection.user) }
     }
     return users
   }
@@ -66,8 +64,8 @@ package struct ListeningSockets {
       guard count > 0 else { break }
       text += part[..<count]
       guard listenersOnly else { continue }
-      // A read may end within a line, so look at the last line that is long enough to be parsed.
-      let last = text.split(separator: 0x0A).dropFirst().last { $0.count > 100 }
+      // A read may begin and end within a line, so look at the last line that is long enough to be parsed.
+      let last = part[..<count].split(separator: 0x0A).dropFirst().last { $0.count > 100 }
       if let last, KernelSocket(last)?.state != .listening { break }
     }
     return text

@@ -1,0 +1,94 @@
+import CLinux
+import Glibc
+
+/// Lists the TCP sockets of one network that are in one state (sock_diag(7)). The kernel leaves out all others, such as the
+/// many closed connections in TIME_WAIT that fill /proc/net/tcp on a busy host.
+struct SocketDump {
+  /// An `inet_diag_msg` and its attributes.
+  struct Message {
+    private static let fixedBytes: Int = 72
+
+    private let bytes: ArraySlice<UInt8>
+
+    init?(_ bytes: ArraySlice<UInt8>) {
+      guard bytes.count >= Self.fixedBytes else { return nil }
+      self.bytes = bytes
+    }
+
+    var localPort: UInt16 { port(at: 4) }
+    var remotePort: UInt16 { port(at: 6) }
+    var localAddress: IPAddress? { address(at: 8) }
+    var remoteAddress: IPAddress? { address(at: 24) }
+    /// The index of the interface that the socket is bound to, or 0.
+    var interface: UInt32 { Netlink.long(bytes.dropFirst(40)) }
+    var user: uid_t { Netlink.long(bytes.dropFirst(64)) }
+
+    func attribute(_ type: UInt16) -> ArraySlice<UInt8>? { Netlink.value(at: [type], in: bytes.dropFirst(Self.fixedBytes)) }
+
+    private func port(at offset: Int) -> UInt16 { UInt16(bigEndian: Netlink.word(bytes.dropFirst(offset))) }
+
+    private func address(at offset: Int) -> IPAddress? {
+      IPAddress(bytes: Array(bytes.dropFirst(offset).prefix(bytes.first == UInt8(AF_INET) ? 4 : 16)))?.unmapped
+    }
+  }
+
+  // From linux/netlink.h, linux/sock_diag.h and linux/inet_diag.h.
+  static let netlinkProtocol: Int32 = 4
+  private static let byFamily: UInt16 = 20
+  private static let done: UInt16 = 3
+  private static let dumpRequest: UInt16 = 0x301
+  private static let headerBytes: Int = 16
+  private static let requestBytes: Int = 72
+  /// The most bytes that the kernel returns in one netlink read.
+  private static let responseBytesMax: Int = 32 * 1024
+
+  /// The netlink socket, which belongs to the caller.
+  let descriptor: Int32
+  private var buffer: [UInt8] = []
+
+  init(on descriptor: Int32) { self.descriptor = descriptor }
+
+  /// Opens a netlink socket for the calling thread's network namespace. Returns -1 on failure.
+  static func openSocket() -> Int32 {
+    let type = Int32(SOCK_RAW.rawValue) | Int32(SOCK_NONBLOCK.rawValue) | Int32(SOCK_CLOEXEC.rawValue)
+    return socket(AF_NETLINK, type, netlinkProtocol)
+  }
+
+  /// Returns what `read` makes of each socket, or nil if the kernel cannot report them, for example without `tcp_diag`.
+  ///
+  /// - Parameter port: the local port, or 0 for all ports.
+  mutating func sockets<Value>(in state: KernelSocket.State, port: UInt16 = 0, _ read: (Message) -> Value?) -> [Value]? {
+    if buffer.isEmpty { buffer = [UInt8](repeating: 0, count: Self.responseBytesMax) }
+    guard let v4 = sockets(of: AF_INET, state, port, read) else { return nil }
+    return v4 + (sockets(of: AF_INET6, state, port, read) ?? [])
+  }
+
+  /// The request is a netlink header and an `inet_diag_req_v2`, which selects sockets by a bit mask of states and by their port.
+  private mutating func sockets<Value>(
+    of family: Int32, _ state: KernelSocket.State, _ port: UInt16, _ read: (Message) -> Value?
+  ) -> [Value]? {
+    var request = Netlink.bytes(UInt32(Self.requestBytes)) + Netlink.bytes(Self.byFamily) + Netlink.bytes(Self.dumpRequest)
+    request += Netlink.bytes(UInt64(0)) + [UInt8(family), UInt8(IPPROTO_TCP), 0, 0]
+    request += Netlink.bytes(UInt32(1) << state.rawValue) + Netlink.bytes(port.bigEndian)
+    request += repeatElement(0, count: Self.requestBytes - request.count)
+    guard cl_send(descriptor, request, request.count) == request.count else { return nil }
+    var found: [Value] = []
+    // The kernel queues each part of its response during the previous system call, so no read blocks.
+    while case let count = cl_recv(descriptor, &buffer, Self.responseBytesMax), count > 0 {
+      var rest = buffer[..<count]
+      while rest.count >= Self.headerBytes {
+        let length = max(Self.headerBytes, Int(Netlink.long(rest)))
+        let type = Netlink.word(rest.dropFirst(4))
+        let body = rest.prefix(length).dropFirst(Self.headerBytes)
+        if type != Self.byFamily {
+          // Any other message ends the dump. The body of `done` is an error code.
+          let isComplete = type == Self.done && body.allSatisfy { $0 == 0 }
+          return isComplete ? found : nil
+        }
+        if let value = Message(body).flatMap(read) { found.append(value) }
+        rest = rest.dropFirst((length + 3) & ~3)
+      }
+    }
+    return nil
+  }
+}
