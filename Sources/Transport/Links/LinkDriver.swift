@@ -220,8 +220,8 @@ final class LinkDriver: LinkOwner {
   private func adopt(_ link: Link, _ peer: LinkHandshake.Peer, isFirst: Bool) {
     let node = peer.node
     compareClocks(node, lead: peer.clockLead(afterHandshakeOf: EventLoop.monotonicNow() - link.beganAt))
-    let waiting = isFirst ? shared.current(node) : nil
-    let outbox = waiting ?? shared.makeOutbox(node, isCurrent: true, wake: wakeHandler)
+    let outbox =
+      isFirst ? shared.waitingOrNewOutbox(node, wake: wakeHandler) : shared.makeOutbox(node, isCurrent: true, wake: wakeHandler)
     link.outbox = outbox
     outbox.attach(link.channel)
     let dial = with(node) { peerLinks in

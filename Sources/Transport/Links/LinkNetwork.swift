@@ -217,6 +217,12 @@ final class SharedLinks: Sendable {
     }
   }
 
+  /// The queue for a node's first link. Any thread may make a queue at any time, and its frames would never be sent if another
+  /// took its place. So looking for one and making one are a single step.
+  func waitingOrNewOutbox(_ node: NodeName, wake: @escaping @Sendable (Outbox) -> Void) -> Outbox {
+    state.withLock { state in state.current[node] ?? Self.make(node, &state, wake) }
+  }
+
   /// Makes a new queue for a link that is established; `isCurrent` when new frames are to go there.
   func makeOutbox(_ node: NodeName, isCurrent: Bool, wake: @escaping @Sendable (Outbox) -> Void) -> Outbox {
     state.withLock { state in
