@@ -36,12 +36,12 @@ struct HealthTests {
     }
 
     /// A voter without a report is cut off, and asks the other one.
-    mutating func run(seconds: Int, _ reports: [String: MemberReport]) {
+    mutating func run(seconds: Int, _ reports: [String: MemberReport], isRaftCutOffToo: Bool = true) {
       let cutOff = ["n2", "n3"].filter { reports[$0] == nil }.map(name)
       for _ in 0..<seconds {
         bench.now = bench.now + .seconds(1)
         bench.feed("n1", .tick)
-        bench.deliver(dropping: { cutOff.contains($1) })
+        bench.deliver(dropping: { isRaftCutOffToo && cutOff.contains($1) })
         core.handle(.tick, in: situation, at: bench.now, into: &effects)
         for (peer, report) in reports {
           let answer = HealthPollMessage.Answer(report: report, leader: nil, askers: cutOff, copies: [])
@@ -68,6 +68,13 @@ struct HealthTests {
     leader.run(seconds: 20, ["n2": leader.report])
     #expect(leader.health.pollResult[name("n3")]?.trouble == .cutOff && leader.health.outage == nil)
     #expect(leader.effects.count { $0 == .transferLeadership(to: name("n2")) } == 1)
+  }
+
+  /// The polls wait behind the entries that the voter has missed.
+  @Test func `a leader does not hand over for a voter that catches up over a slow line`() throws {
+    var leader = try Leader()
+    leader.run(seconds: 20, ["n2": leader.report], isRaftCutOffToo: false)
+    #expect(!leader.effects.contains(.transferLeadership(to: name("n2"))))
   }
 
   @Test func `a leader whose disk has stalled hands over`() throws {
