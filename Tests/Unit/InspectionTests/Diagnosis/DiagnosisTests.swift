@@ -88,6 +88,20 @@ import Testing
     #expect(mesh.problems.map(\.service) == ["default/store"] && mesh.problems.first?.level == .failing)
   }
 
+  @Test func `a fault that fails calls in two ways is the cause, though neither explains half of the failures`() {
+    let store = CalledMesh.source("api", "store", from: "n2", to: "n3")
+    var mesh = calm(api, store)
+    mesh.steps(3) {
+      $0.call(api, 10)
+      $0.call(api, 30, failed)
+      $0.call(store, 12)
+      $0.call(store, 14, failed)
+      $0.call(store, 14, CallResult(.request, status: 503, flags: .noHealthyUpstream))
+      $0.follow((api, 500, 9), (store, 500, 7))
+    }
+    #expect(Set(mesh.problems.map(\.service)) == ["default/store"])
+  }
+
   @Test(arguments: 0...5) func `timed out requests whose calls still run do not outvote the others`(unfinished: Int) {
     let store = CalledMesh.source("api", "store", from: "n2", to: "n3")
     var mesh = calm(api, store)

@@ -30,9 +30,14 @@ struct CallChains {
   /// Sets the `cause` of one finding, or else its `suspects`, from among the findings of the services that it calls.
   private mutating func relate(_ index: Int, to dependencies: [Int]) {
     let finding: CallFinding = findings[index]
-    let harmless = Set(dependencies.filter { wasHarmless(findings[$0], to: finding) })
-    for other in harmless where findings[other].callers == [finding.service] { findings[other].wasHarmless = true }
-    let ruledOut: Set<Int> = harmless.union(dependencies.filter { !mayExplain(findings[$0], finding) })
+    var ruledOut: Set<Int> = []
+    for other in dependencies {
+      let dependency: CallFinding = findings[other]
+      let calls: [JudgedRow] = calls(to: dependency, from: finding)
+      let isHarmless: Bool = wasHarmless(dependency, to: finding, calls)
+      if isHarmless, dependency.callers == [finding.service] { findings[other].wasHarmless = true }
+      if isHarmless || !mayExplain(dependency, finding, calls) { ruledOut.insert(other) }
+    }
     /// Whether a finding may be the cause: it is not ruled out, and naming it would not close a cycle of causes.
     func isOpen(_ other: Int) -> Bool { !ruledOut.contains(other) && findings.root(of: other) != index }
     let possible: [Int] = dependencies.filter(isOpen)
@@ -72,35 +77,34 @@ struct CallChains {
     return trail.hops.dropFirst().lazy.compactMap(lookup.index).first.flatMap { isOpen($0) ? $0 : nil }
   }
 
-  /// The number of a dependency's bad calls that came from the replicas which `finding` is about. One fault may fail calls in
-  /// several ways, so the other failures in the dependency's scope count too.
-  private func badCalls(of dependency: CallFinding, from finding: CallFinding, in periods: Range<Int>) -> UInt64 {
+  /// The calls to a dependency that came from the replicas which `finding` is about. One fault may fail calls in several ways,
+  /// so the other failures in the dependency's scope count as bad too.
+  private func calls(to dependency: CallFinding, from finding: CallFinding) -> [JudgedRow] {
     // An empty node name means that the node is unknown, and so matches any node.
     let nodes = Set(finding.badRows.map(\.source.toNode))
     let rows: [JudgedRow] = dependency.rows.filter { row in
       let isFromThere: Bool = nodes.contains("") || row.source.fromNode.isEmpty || nodes.contains(row.source.fromNode)
       return row.source.caller == finding.service && row.result.kind != .retriedAttempt && isFromThere
     }
-    let withAllFailures: [JudgedRow] = rows.map { row in
+    return rows.map { row in
       let hasFailed: Bool = row.result.kind == .request && row.result.answer == .failure
       return hasFailed ? JudgedRow(row.row, dependency.symptom, badAbove: 0) : row
     }
-    return withAllFailures.tally(periods).failures
   }
 
-  private func mayExplain(_ dependency: CallFinding, _ finding: CallFinding) -> Bool {
+  private func mayExplain(_ dependency: CallFinding, _ finding: CallFinding, _ calls: [JudgedRow]) -> Bool {
     // A slow call cannot be the cause of a quick failure.
     if dependency.symptom.isSlowness, !finding.mostlyLasts(longerThan: HealthRules.quickMilliseconds) { return false }
     // Any number of requests may queue for a few stuck connections.
     if dependency.symptom == .silence, dependency.result.isOpaque { return true }
-    return 2 * badCalls(of: dependency, from: finding, in: finding.periods) >= finding.tally.failures
+    return 2 * calls.tally(finding.periods).failures >= finding.tally.failures
   }
 
   /// Whether the dependency was in the same state while its caller still worked.
   ///
   /// Waiting calls are judged by when they began. Otherwise, the caller must now fail clearly more often for each bad call to
   /// the dependency than it did in the periods before its finding.
-  private func wasHarmless(_ dependency: CallFinding, to finding: CallFinding) -> Bool {
+  private func wasHarmless(_ dependency: CallFinding, to finding: CallFinding, _ calls: [JudgedRow]) -> Bool {
     if dependency.result.isWaiting {
       return onsets.start(of: dependency) + 2 * CallSeriesSteps.milliseconds <= onsets.start(of: finding)
     }
@@ -112,12 +116,11 @@ struct CallChains {
     func tally(ofCaller: UInt64, ofDependency: UInt64) -> Tally {
       Tally(requests: ofCaller &+ ofDependency, failures: ofCaller)
     }
-    let now: Tally = tally(
-      ofCaller: finding.tally.failures, ofDependency: badCalls(of: dependency, from: finding, in: 0..<firstEarlierPeriod))
+    let now: Tally = tally(ofCaller: finding.tally.failures, ofDependency: calls.tally(0..<firstEarlierPeriod).failures)
     // A caller fails a little later than its dependency, so its earlier calls reach one period further.
     let earlier: Tally = tally(
       ofCaller: finding.rows.tally((firstEarlierPeriod - 1)..<end).failures,
-      ofDependency: badCalls(of: dependency, from: finding, in: firstEarlierPeriod..<end))
+      ofDependency: calls.tally(firstEarlierPeriod..<end).failures)
     return now.isFarAbove(earlier) && now.evidence(beside: earlier) >= Tally.weakEvidence
   }
 }
