@@ -101,6 +101,17 @@ struct RaftSlowLinkTests {
     #expect(sent == Self.missedBytes + 8000)
   }
 
+  @Test func `each of several chunks that vanish is sent again once`() {
+    var bench = benchWithAbsentVoter(isCompacted: true)
+    var lossCount = 0
+    let sent: Int = catchUp(&bench) { _, link, step in
+      guard step % 20 == 4, lossCount < 3, link.bulk.contains(where: { $0.bytesLeft > 1000 }) else { return }
+      lossCount += 1
+      link.bulk.removeAll()
+    }
+    #expect(lossCount == 3 && sent == Self.missedBytes + 3 * 8000)
+  }
+
   /// The old link still carries the chunk when a new one takes its place.
   @Test(arguments: 3...6) func `a chunk that a question overtakes is repeated, and no later one`(replacedAt: Int) {
     var bench = benchWithAbsentVoter(isCompacted: true)
