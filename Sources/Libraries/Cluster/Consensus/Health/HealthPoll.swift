@@ -173,10 +173,10 @@ public struct HealthPoll: Sendable {
   /// Returns a voter that is reachable from all the voters that cannot reach this leader.
   private func betterConnectedVoter(_ result: PollResult, _ situation: Situation, at now: Instant) -> NodeName? {
     let voters = situation.raft.configuration.voters
+    let cutOff = Set(voters.filter { result[$0]?.trouble == .cutOff })
     // On a slow line, the polls wait behind the entries that a voter has missed. Another leader would send the same entries.
     let answerRaft: [NodeName] = situation.raft.followers.filter { now - $0.heardAt < situation.freshness }.map(\.name)
-    let cutOff = Set(voters.filter { result[$0]?.trouble == .cutOff }).subtracting(answerRaft)
-    guard !cutOff.isEmpty else { return nil }
+    guard !cutOff.isSubset(of: answerRaft) else { return nil }
     return voters.first { result[$0]?.isFit == true && cutOff.isSubset(of: answers[$0]?.answer.askers ?? []) }
   }
 
