@@ -38,7 +38,7 @@ struct UserFindings {
     for workload in workloads {
       // A workload captured in the host's network has its ports protected by nftables rules.
       let outboundListeners = workload.hostCapture == nil ? listenersByWorkload["\(workload.key)@\(settings.name)"] ?? [] : []
-      var seen = Set(outboundListeners.flatMap { clients[$0.address] ?? [] })
+      var seen = Set(outboundListeners.flatMap { clients?[$0.address] ?? [] })
       // Captured processes act as the workload under any user. Otherwise check child processes, which may drop privileges.
       if workload.hostCapture == nil, workload.capture == nil {
         seen.formUnion(workload.process.flatMap { descendants[$0] } ?? [])
@@ -49,7 +49,7 @@ struct UserFindings {
       }
       findings += Self.findings(of: workload, seenUsers: seen) + administration(by: workload, sockets)
     }
-    guard !SocketOwners.areTold else { return findings }
+    if clients != nil, SocketOwners.areTold { return findings }
     return findings + [
       HardeningFinding(
         .stops, subject: "outbound ports", reason: "the kernel does not tell the user of a connection, so all are refused",

@@ -24,10 +24,11 @@ package struct ListeningSockets {
     return sockets
   }
 
-  /// The users that have a connection to each of these addresses.
-  static func clients(of servers: Set<SocketAddress>) -> [SocketAddress: Set<uid_t>] {
+  /// The users that have a connection to each of these addresses, or nil if the kernel does not tell.
+  static func clients(of servers: Set<SocketAddress>) -> [SocketAddress: Set<uid_t>]? {
+    guard let connections = OpenConnection.all else { return nil }
     var users: [SocketAddress: Set<uid_t>] = [:]
-    for connection in OpenConnection.all ?? [] {
+    for connection in connections {
       let host: IPAddress = connection.remoteAddress
       let called = SocketAddress.ip(host, port: connection.remotePort)
       let everywhere = SocketAddress.ip(host.isV6 ? .v6(high: 0, low: 0) : .any, port: connection.remotePort)
