@@ -35,7 +35,7 @@ public struct HostInterface: Hashable, Sendable {
   /// Parses the interfaces from a netlink link dump followed by an address dump, skipping malformed messages.
   public static func all(in dump: [UInt8]) -> [HostInterface] {
     var interfaces: [UInt32: HostInterface] = [:]
-    for (type, _, body) in RouteSocket.messages(in: dump[...]) {
+    for (type, _, body) in Netlink.messages(in: dump[...]) {
       if type == newLink, let interface = HostInterface(link: body) {
         interfaces[interface.index] = interface
       } else if type == newAddress, let address = address(body) {

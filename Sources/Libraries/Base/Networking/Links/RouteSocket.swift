@@ -7,30 +7,26 @@ public final class RouteSocket {
   private var sequence: UInt32 = 0
 
   // From linux/netlink.h, rtnetlink.h and if_addr.h.
+  private static let netlinkProtocol: Int32 = 0
   private static let failure: UInt16 = 2
-  private static let done: UInt16 = 3
   private static let getLinks: UInt16 = 18
   private static let deleteAddress: UInt16 = 21
   private static let getAddresses: UInt16 = 22
-  private static let dump: UInt16 = 0x301
   private static let acknowledge: UInt16 = 0x5
   private static let createOrReplace: UInt16 = 0x505
   private static let withoutDAD: UInt32 = 0x2
   private static let withoutRoute: UInt32 = 0x200
-  private static let headerBytes: Int = 16
-  /// The most bytes that the kernel returns in one part of a netlink dump.
-  private static let partBytesMax: Int = 32_768
 
   public init() throws(SystemError) {
-    descriptor = socket(AF_NETLINK, Int32(SOCK_RAW.rawValue | SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue), 0)
+    descriptor = Netlink.openSocket(protocol: Self.netlinkProtocol)
     if descriptor < 0 { throw .last("open a netlink socket") }
   }
 
   deinit { close(descriptor) }
 
   public func interfaces() throws(SystemError) -> [HostInterface] {
-    let links = try ask(Self.getLinks, Self.dump, [UInt8](repeating: 0, count: 16), to: "list the interfaces")
-    let addresses = try ask(Self.getAddresses, Self.dump, [UInt8](repeating: 0, count: 8), to: "list the addresses")
+    let links = try ask(Self.getLinks, Netlink.dump, [UInt8](repeating: 0, count: 16), to: "list the interfaces")
+    let addresses = try ask(Self.getAddresses, Netlink.dump, [UInt8](repeating: 0, count: 8), to: "list the addresses")
     return HostInterface.all(in: links + addresses)
   }
 
@@ -67,36 +63,21 @@ public final class RouteSocket {
   /// Sends a request and returns the response messages. The kernel replies during `send`, and continues a dump in each `recv`.
   private func ask(_ type: UInt16, _ flags: UInt16, _ body: [UInt8], to operation: String) throws(SystemError) -> [UInt8] {
     sequence &+= 1
-    var request = Netlink.bytes(UInt32(Self.headerBytes + body.count)) + Netlink.bytes(type) + Netlink.bytes(flags)
+    var request = Netlink.bytes(UInt32(Netlink.headerBytes + body.count)) + Netlink.bytes(type) + Netlink.bytes(flags)
     request += Netlink.bytes(sequence) + [0, 0, 0, 0] + body
     guard send(descriptor, request, request.count, 0) == request.count else { throw .last(operation) }
     var response: [UInt8] = []
-    var part = [UInt8](repeating: 0, count: Self.partBytesMax)
+    var part = [UInt8](repeating: 0, count: Netlink.partBytesMax)
     while true {
       let count = recv(descriptor, &part, part.count, 0)
       guard count >= 0 else { throw .last(operation) }
-      let messages = Self.messages(in: part[..<count])
+      let messages = Netlink.messages(in: part[..<count])
       guard messages.first?.sequence == sequence else { continue }
       response += part[..<count]
-      guard let end = messages.first(where: { $0.type == Self.failure || $0.type == Self.done }) else { continue }
+      guard let end = messages.first(where: { $0.type == Self.failure || $0.type == Netlink.done }) else { continue }
       let code = end.body.count >= 4 ? Int32(bitPattern: Netlink.long(end.body)) : 0
       if code < 0 { throw SystemError(operation, code: -code) }
       return response
     }
-  }
-
-  /// Splits netlink messages. A header has the length at offset 0, the type at 4 and the sequence number at 8, and each message
-  /// is padded to a multiple of four bytes.
-  static func messages(in bytes: ArraySlice<UInt8>) -> [(type: UInt16, sequence: UInt32, body: ArraySlice<UInt8>)] {
-    var found: [(type: UInt16, sequence: UInt32, body: ArraySlice<UInt8>)] = []
-    var rest = bytes
-    while rest.count >= headerBytes {
-      let length = Int(Netlink.long(rest))
-      guard (headerBytes...rest.count).contains(length) else { break }
-      found.append(
-        (Netlink.word(rest.dropFirst(4)), Netlink.long(rest.dropFirst(8)), rest.prefix(length).dropFirst(headerBytes)))
-      rest = rest.dropFirst((length + 3) & ~3)
-    }
-    return found
   }
 }

@@ -50,10 +50,7 @@ public final class ConntrackTable {
 
   /// Queries conntrack and returns the entry's attributes. The kernel replies synchronously, during `send`.
   private func ask(_ attributes: [UInt8], family: Int32) -> ArraySlice<UInt8>? {
-    if descriptor < 0 {
-      let type = Int32(SOCK_RAW.rawValue) | Int32(SOCK_NONBLOCK.rawValue) | Int32(SOCK_CLOEXEC.rawValue)
-      descriptor = socket(AF_NETLINK, type, Self.netfilter)
-    }
+    if descriptor < 0 { descriptor = Netlink.openSocket(protocol: Self.netfilter) }
     sequence &+= 1
     let isRequest: UInt16 = 1
     var request =

@@ -35,12 +35,7 @@ struct SocketDump {
   // From linux/netlink.h, linux/sock_diag.h and linux/inet_diag.h.
   static let netlinkProtocol: Int32 = 4
   private static let byFamily: UInt16 = 20
-  private static let done: UInt16 = 3
-  private static let dumpRequest: UInt16 = 0x301
-  private static let headerBytes: Int = 16
   private static let requestBytes: Int = 72
-  /// The most bytes that the kernel returns in one netlink read.
-  private static let responseBytesMax: Int = 32 * 1024
 
   /// The netlink socket, which belongs to the caller.
   let descriptor: Int32
@@ -48,17 +43,13 @@ struct SocketDump {
 
   init(on descriptor: Int32) { self.descriptor = descriptor }
 
-  /// Opens a netlink socket for the calling thread's network namespace. Returns -1 on failure.
-  static func openSocket() -> Int32 {
-    let type = Int32(SOCK_RAW.rawValue) | Int32(SOCK_NONBLOCK.rawValue) | Int32(SOCK_CLOEXEC.rawValue)
-    return socket(AF_NETLINK, type, netlinkProtocol)
-  }
+  static func openSocket() -> Int32 { Netlink.openSocket(protocol: netlinkProtocol) }
 
   /// Returns what `read` makes of each socket, or nil if the kernel cannot report them, for example without `tcp_diag`.
   ///
   /// - Parameter port: the local port, or 0 for all ports.
   mutating func sockets<Value>(in state: KernelSocket.State, port: UInt16 = 0, _ read: (Message) -> Value?) -> [Value]? {
-    if buffer.isEmpty { buffer = [UInt8](repeating: 0, count: Self.responseBytesMax) }
+    if buffer.isEmpty { buffer = [UInt8](repeating: 0, count: Netlink.partBytesMax) }
     guard let v4 = sockets(of: AF_INET, state, port, read) else { return nil }
     return v4 + (sockets(of: AF_INET6, state, port, read) ?? [])
   }
@@ -67,26 +58,21 @@ struct SocketDump {
   private mutating func sockets<Value>(
     of family: Int32, _ state: KernelSocket.State, _ port: UInt16, _ read: (Message) -> Value?
   ) -> [Value]? {
-    var request = Netlink.bytes(UInt32(Self.requestBytes)) + Netlink.bytes(Self.byFamily) + Netlink.bytes(Self.dumpRequest)
+    var request = Netlink.bytes(UInt32(Self.requestBytes)) + Netlink.bytes(Self.byFamily) + Netlink.bytes(Netlink.dump)
     request += Netlink.bytes(UInt64(0)) + [UInt8(family), UInt8(IPPROTO_TCP), 0, 0]
     request += Netlink.bytes(UInt32(1) << state.rawValue) + Netlink.bytes(port.bigEndian)
     request += repeatElement(0, count: Self.requestBytes - request.count)
     guard cl_send(descriptor, request, request.count) == request.count else { return nil }
     var found: [Value] = []
     // The kernel queues each part of its response during the previous system call, so no read blocks.
-    while case let count = cl_recv(descriptor, &buffer, Self.responseBytesMax), count > 0 {
-      var rest = buffer[..<count]
-      while rest.count >= Self.headerBytes {
-        let length = max(Self.headerBytes, Int(Netlink.long(rest)))
-        let type = Netlink.word(rest.dropFirst(4))
-        let body = rest.prefix(length).dropFirst(Self.headerBytes)
+    while case let count = cl_recv(descriptor, &buffer, Netlink.partBytesMax), count > 0 {
+      for (type, _, body) in Netlink.messages(in: buffer[..<count]) {
         if type != Self.byFamily {
           // Any other message ends the dump. The body of `done` is an error code.
-          let isComplete = type == Self.done && body.allSatisfy { $0 == 0 }
+          let isComplete = type == Netlink.done && body.allSatisfy { $0 == 0 }
           return isComplete ? found : nil
         }
         if let value = Message(body).flatMap(read) { found.append(value) }
-        rest = rest.dropFirst((length + 3) & ~3)
       }
     }
     return nil
