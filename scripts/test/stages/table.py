@@ -150,7 +150,7 @@ LONG = [
     ring("dual-stack", "dual_stack", "ipv6_only"),
     # These judge how long failures last, and make load of their own.
     ring("chaos", "history", "chaos", lanes=2),
-    # It fills both cores. Beside it, the leader of `chaos` may not run for longer than an election takes.
+    # It fills both cores, which can starve the nodes of `chaos` until they hold elections.
     after(ring("histories", "call_histories", lanes=3), "chaos"),
     ring("release-tour", "tour", lanes=2),
     ring("trials", lanes=2),

@@ -175,8 +175,8 @@ public struct HealthPoll: Sendable {
     let voters = situation.raft.configuration.voters
     let cutOff = Set(voters.filter { result[$0]?.trouble == .cutOff })
     // On a slow line, the polls wait behind the entries that a voter has missed. Another leader would send the same entries.
-    let answerRaft: [NodeName] = situation.raft.followers.filter { now - $0.heardAt < situation.freshness }.map(\.name)
-    guard !cutOff.isSubset(of: answerRaft) else { return nil }
+    let heardByRaft: [NodeName] = situation.raft.followers.filter { now - $0.heardAt < situation.freshness }.map(\.name)
+    guard !cutOff.isSubset(of: heardByRaft) else { return nil }
     return voters.first { result[$0]?.isFit == true && cutOff.isSubset(of: answers[$0]?.answer.askers ?? []) }
   }
 
