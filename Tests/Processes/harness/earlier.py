@@ -15,7 +15,7 @@ from collections.abc import Callable
 
 from paths import ROOT
 
-LAST_RELEASE: str = "c9afc6da"
+LAST_RELEASE: str = "941f0839"
 BUILT: pathlib.Path = ROOT / ".build/earlier"
 # It has COMMIT/mesh-node.deb for the releases that need no build.
 RELEASED: pathlib.Path = pathlib.Path(os.environ.get("MESH_RELEASED") or ROOT / ".build/released")

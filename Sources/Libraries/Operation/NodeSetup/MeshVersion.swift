@@ -7,7 +7,7 @@ import Transport
 
 /// The program's version, raised with each release and each new data format. The link protocol is versioned separately.
 public enum MeshVersion {
-  public static let version = "0.6.0"
+  public static let version = "0.7.0"
   /// The formats of data directories, backups and tokens that this version reads.
   public static let dataFormats: ClosedRange<UInt16> = 1...ControlState.commandVersion
 }
