@@ -9,7 +9,12 @@ compile := scripts/build/compile
 compile_unoptimised := MESH_UNOPTIMISED=1 $(compile) -c release -Xswiftc -enable-testing -debug-info-format none --scratch-path .build/unoptimised
 # Runs Python with the modules that are named, or says in a line why that is impossible.
 python = @python=$$(scripts/install/find-python $(1)) || { echo "skipped: $$python"; exit 0; }; set -x; "$$python"
-stages = @python=$$(scripts/install/find-python) || { echo "error: the tests need Python 3; $$python"; exit 1; }; exec "$$python" scripts/test/stages/run.py
+# A make of its own, with as many jobs as are named, whatever this one was given.
+jobs = MAKEFLAGS= $(MAKE) --no-print-directory --keep-going --jobs=$(1)
+# These suites only compute. The others open sockets, and have deadlines on real clocks.
+PURE := Primitives Protobuf Telemetry HTTPCodec HTTP2 JOSE ACME Traffic Membership Consensus Inspection Trials Sites Border \
+  MeshObjects MeshCompiler SnapshotModel KubernetesAPI EnvoyAPI Commands Tidy
+pure_pattern := ^($(subst $() ,|,$(PURE)))Tests\.
 # Runs a program, or says in a line that it is missing.
 where_there = @command -v $(1) >/dev/null || { echo "skipped: $(1) is missing"; exit 0; }; set -x; $(1)
 say = @printf '\n\033[1m== %s\033[0m\n' "$(1)"
@@ -18,9 +23,8 @@ export PATH := $(CURDIR)/.build/tools/bin:$(PATH)
 
 .DEFAULT_GOAL := help
 
-help:
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-$(if $(ALL),17,13)s %s\n", $$1, $$2}' $(if $(ALL),$(MAKEFILE_LIST),Makefile)
-	$(if $(ALL),,@printf '\nmake help ALL=1 also lists the long tests and the benchmarks.\n')
+help: ## list the targets
+	@awk -F ':.*## ' 'FNR == 1 && NR > 1 {print ""} /^[a-z0-9-]+:.*## /{printf "  make %-17s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 demo: $(if $(wildcard $(RELEASE)/mesh-node),build,build-demo) ## run three nodes and Bookinfo: CAPTURE=1, OPTIONS="--port 8081"
 	$(call say,running the $(if $(filter build,$<),release build,unoptimised build; after 'make build' the demo runs the release build))
@@ -31,21 +35,19 @@ build: libraries ## build the optimised programs into .build/release
 	$(compile) -c release --static-swift-stdlib --product mesh-node
 	@ln -sfn release .build/bin
 
-test: libraries ## lint, the Swift suites and the tour; or some stages: STAGES=tour
-	$(stages) $(STAGES)
-
-check: export MESH_INSTALL_NOTHING := 1
-check: ## lint and the quick pure suites; installs nothing
-	@scripts/install/system
-	$(stages) --quick
+test: libraries ## lint, the Swift suites of Tests/Unit, and the demo's tour
+	@MESH_INSTALL_NOTHING=1 $(call jobs,2) lint test-sockets test-pure
+	$(call say,all tests have passed)
 
 unit: libraries ## build and run one Swift suite: T=Target [CASE=words]
 	@scripts/test/unit "$(T)" "$(CASE)"
 
-ci: export MESH_STRICT := 1
 ci: export MESH_ALL_SEEDS := 1
-ci: libraries ## make test, and then the long stages (root): TURN=group or TURN=all
-	$(stages) --ci $(STAGES)
+ci: tools ## the tests of every commit, with fixed seeds (root)
+	$(call jobs,3) test load downloads
+	$(MAKE) --no-print-directory all-suites
+	$(rings) -m "not clock and not long" --maxfail=10 -n 4 --dist loadfile
+	$(rings) -m "clock and not long" --maxfail=10
 
 lint: ## check the format of the sources, and the scripts for mistakes
 	$(call say,checking the scripts)
@@ -73,23 +75,27 @@ trial-package: libraries ## the same of the demo's unoptimised program, for a fi
 clean: ## remove what was built; data and logs of the demo stay in .mesh
 	rm -rf .build
 
-libraries:
+libraries: ## install the five libraries, where they are missing
 	@scripts/install/libraries
 
-build-demo: programs
-	@ln -sfn unoptimised/release .build/bin
-
-programs: libraries
+build-demo: libraries ## build the unoptimised programs into .build/bin
 	$(call say,building without optimisation: a few minutes the first time)
 	@$(compile_unoptimised) --product mesh-node
+	@ln -sfn unoptimised/release .build/bin
 
-suites:
+suites: libraries ## build the unoptimised programs and the suites of Tests/Unit
 	$(call say,building the programs and the suites of Tests/Unit without optimisation)
 	@MESH_SUITES="mesh-node $(notdir $(wildcard Tests/Unit/*Tests))" $(compile_unoptimised) --build-tests
 
-debug:
-	$(call say,building the programs and all tests without optimisation)
-	$(compile_unoptimised) --build-tests
+test-pure: suites ## of make test, the suites that only compute
+	$(call say,running the suites that only compute)
+	@nice scripts/test/swift-suites --filter '$(pure_pattern)'
+
+test-sockets: suites ## of make test, the suites with sockets and then the tour
+	$(call say,running the suites with sockets)
+	@scripts/test/in-own-network scripts/test/swift-suites --skip '$(pure_pattern)'
+	$(call say,running the tour: Bookinfo while nodes are killed)
+	@scripts/test/in-own-network scripts/test/tour $(UNOPTIMISED)/mesh-node
 
 include Tests/long.mk Tests/Benchmarks/bench.mk
 

@@ -9,25 +9,9 @@ permissions:
   contents: read
 
 jobs:
-  groups:
+  long:
     runs-on: ubuntu-latest
-    outputs:
-      names: ${{ steps.list.outputs.names }}
-    steps:
-      - uses: actions/checkout@v5
-      - id: list
-        working-directory: scripts/test/stages
-        run: python3 -c 'import json, rotation; print("names=" + json.dumps([group.name for group in rotation.GROUPS]))' >> "$GITHUB_OUTPUT"
-
-  group:
-    name: ${{ matrix.group }}
-    needs: groups
-    strategy:
-      fail-fast: false
-      matrix:
-        group: ${{ fromJSON(needs.groups.outputs.names) }}
-    runs-on: ubuntu-latest
-    timeout-minutes: 120
+    timeout-minutes: 360
     container:
       image: swift:6.3-bookworm
       # The tests boot hosts in namespaces, and wait for the end of orphaned processes, which process 1 has to reap.
@@ -35,15 +19,9 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          # The upgrade tests build earlier versions from their commits.
+          # The upgrade tests build the last release from its commit.
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: scripts/install/packages make python3 bzip2
       - uses: mamba-org/setup-micromamba@v2
-      - run: make ci STAGES=${{ matrix.group }}
-      - if: failure()
-        uses: actions/upload-artifact@v4
-        with:
-          name: stages-${{ matrix.group }}
-          path: .build/stages
-          include-hidden-files: true
+      - run: make long

@@ -1,18 +1,19 @@
-# The benchmarks. The Makefile includes this file, and `make help ALL=1` lists its targets.
+# The benchmarks. The Makefile includes this file.
 
 bench: load ## the data plane beside five other proxies: QUICK=1, ONLY=name, CONTROL=programs, WRITE=file
 	$(call python) Tests/Benchmarks/Load/bench.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load $(if $(QUICK),--quick) \
 	  $(if $(ONLY),--only "$(ONLY)") $(if $(CONTROL),--control $(CONTROL)) $(if $(WRITE),--write $(WRITE))
 
-bench-turns: bench ## another name for bench
-
-bench-capture: build tools ## captured requests beside http_proxy, and DNS answers (root)
-	@scripts/install/tools dnsperf nginx wrk
+bench-capture: build ## captured requests beside http_proxy, and DNS answers (root)
+	@scripts/install/tools ip nft openssl dnsperf nginx wrk
 	$(call python) Tests/Benchmarks/nodes/capture_bench.py $(RELEASE)/mesh-node
 
 bench-user-check: build ## the CPU that a hardened node spends on finding a client's user
 	@scripts/install/tools nginx wrk
 	$(call python) Tests/Benchmarks/nodes/user_check_bench.py $(RELEASE)/mesh-node
+
+bench-filters: build ## the cost of an empty plug-in (wrk)
+	scripts/test/with-xds-clients Tests/Benchmarks/nodes/filter_bench.py $(RELEASE)/mesh-node
 
 bench-xds: build ## an endpoint's change on its way to 1,000 xDS clients of one node
 	scripts/test/with-xds-clients Tests/Benchmarks/nodes/xds_bench.py $(RELEASE)/mesh-node
@@ -62,5 +63,5 @@ counts: load ## check what a request costs in instructions, system calls, alloca
 function-order: load ## list the functions of a request and of an idle node, which the linker then puts next to each other (valgrind)
 	$(call python) Tests/Benchmarks/Load/function_order.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load
 
-load: build
+load: build ## build the load generator
 	$(compile) -c release --static-swift-stdlib --product mesh-load

@@ -95,6 +95,7 @@ def serve(kind: str, address: str, port: str, manner: str) -> None:
 def call(kind: str, service: str, rate: str, gateway: str = "") -> None:
     """Calls at fixed times, and never twice."""
     target = f"{service}:9080"
+    random.seed(f"{NAME} {service}")
     proxy = os.environ.get("http_proxy", "").removeprefix("http://").rstrip("/") if NAME else ""
 
     def by_http() -> bytes:

@@ -5,6 +5,7 @@ import http.client
 import os
 import pathlib
 
+import needs
 import pytest
 from mesh import Mesh, eventually
 from objects import document
@@ -13,7 +14,8 @@ from server import Server
 ARM64 = os.environ.get("MESH_ARM64_PROGRAM")
 # An emulated node without optimisation is slow.
 SECONDS = 600
-pytestmark = [pytest.mark.step, pytest.mark.skipif(not ARM64, reason="make arm64-test runs this")]
+pytestmark = [pytest.mark.step, pytest.mark.long]
+needs.skip_if(None if ARM64 else "make arm64-test runs this")
 
 
 class MixedMesh(Mesh):

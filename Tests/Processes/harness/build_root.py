@@ -49,6 +49,5 @@ class BuildRoot:
     def check_the_demo(self) -> None:
         self.install("make libraries")
         self.run("test ! -e /usr/include/nghttp2")
-        # Other rings wait for real clocks meanwhile.
-        self.run("nice -n 5 make build-demo")
+        self.run("make build-demo")
         self.run("scripts/test/tour .build/bin/mesh-node")

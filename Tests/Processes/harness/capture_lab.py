@@ -42,7 +42,7 @@ def obstacle():
             return reason
         subprocess.run([ROOT / "scripts/install/tools", *TOOLS], check=True)
     if missing := [tool for tool in TOOLS if not shutil.which(tool)]:
-        return f"missing: {', '.join(missing)}"
+        raise RuntimeError(f"missing: {', '.join(missing)}")
     probe = 'table inet t { flags owner; chain c { type filter hook prerouting priority 0; tcp dport 1 socket cgroupv2 level 1 "." tproxy to :1; }; }'
     if shell(f"unshare --net sh -c 'ip link set lo up && ip -6 rule add fwmark 1 && nft \"$0\"' '{probe}'", check=False).returncode:
         return "this machine has no IPv6 policy routing, or nftables' owned tables, socket match or TPROXY"

@@ -3,6 +3,7 @@
 A `mesh` has `addresses`, whose keys are the nodes, and `ask` and `admin` for their admin sockets.
 """
 
+import contextlib
 import http.client
 import json
 import random
@@ -10,6 +11,7 @@ import threading
 import time
 
 import history
+from mesh import eventually
 
 KEYS = 6
 
@@ -93,6 +95,14 @@ class Clients:
                 found[stored["name"]] = (stored["resourceVersion"], value)
         return found, warning
 
+    def decided_objects(self, node):
+        """A node refuses a consistent read during an election, and the history judges only what it answers."""
+        def read():
+            with contextlib.suppress(TimeoutError, ValueError):
+                return self.objects(node, "&consistent=true")
+
+        return eventually(read, f"{node} answers a consistent read", 120)[0]
+
     def stop(self):
         self.done.set()
         for thread in self.threads:
@@ -109,7 +119,7 @@ def judge_history(mesh, clients):
     # A run in which nothing was done has shown nothing.
     done = {"write": len(acknowledged), "consistent read": len(reads)}
     problems += [f"no {what} succeeded in the whole run" for what, count in done.items() if count == 0]
-    final = {name: clients.objects(name, "&consistent=true")[0] for name in mesh.addresses}
+    final = {name: clients.decided_objects(name) for name in mesh.addresses}
     first = final[next(iter(final))]
     problems += [f"{name} has other objects than the rest" for name, view in final.items() if view != first]
     problems += presence_problems(first, acknowledged, unknown)

@@ -8,7 +8,6 @@ import contextlib
 import fcntl
 import hashlib
 import os
-import shutil
 import subprocess
 import tempfile
 
@@ -99,13 +98,13 @@ def prepare(packages=(), base=IMAGE):
     lock = os.open(os.path.dirname(IMAGE), os.O_RDONLY)
     try:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        if not os.path.exists(base) and (reason := make_image(base)):
-            return reason
+        if not os.path.exists(base):
+            make_image(base)
         if os.lstat(base).st_uid != 0:
             return f"{base} does not belong to root"
         image = image_with(packages, base)
         if not os.path.exists(image):
-            return install(image, lambda draft: ["bash", "-ec", ADD_PACKAGES, "add", base, draft, *packages], **ENVIRONMENT)
+            install(image, lambda draft: ["bash", "-ec", ADD_PACKAGES, "add", base, draft, *packages], **ENVIRONMENT)
     finally:
         os.close(lock)
     return None if os.lstat(image).st_uid == 0 else f"{image} does not belong to root"
@@ -113,10 +112,8 @@ def prepare(packages=(), base=IMAGE):
 
 def make_image(image):
     subprocess.run([ROOT / "scripts/install/tools", "debootstrap"], check=True)
-    if not shutil.which("debootstrap"):
-        return "debootstrap is missing"
     release, packages = RELEASES[image]
-    return install(image, lambda draft: ["debootstrap", "--variant=minbase", f"--include={packages}", release, draft])
+    install(image, lambda draft: ["debootstrap", "--variant=minbase", f"--include={packages}", release, draft])
 
 
 def install(image, command_for, **environment):
@@ -126,9 +123,8 @@ def install(image, command_for, **environment):
         done = subprocess.run([RETRY, *afresh, "unshare", "--mount", *command_for(f"{draft}/root")], env={**os.environ, **environment},
                               stdin=subprocess.DEVNULL, capture_output=True, text=True)
         if done.returncode != 0:
-            return f"{image} could not be installed: {(done.stdout + done.stderr).splitlines()[-1]}"
+            raise RuntimeError(f"{image} could not be installed: {(done.stdout + done.stderr).splitlines()[-1]}")
         os.rename(f"{draft}/root", image)
-    return None
 
 
 def swift_libraries(program):

@@ -25,13 +25,13 @@ def gateway_of(case):
 def cases_of(folder):
     found = []
     for test in json.loads(filled(folder / "cases.json")) if (folder / "cases.json").exists() else []:
-        marks = [pytest.mark.skip(reason=f"on purpose: {SKIPPED_FEATURES[name]}") for name in test["features"] if name in SKIPPED_FEATURES]
         numbered = sorted(enumerate(test.get("cases", []) + test.get("weights", [])), key=lambda pair: gateway_of(pair[1]))
-        found += [pytest.param(test, case, id=f"{test['test']}-{number}", marks=marks) for number, case in numbered]
+        found += [pytest.param(test, case, id=f"{test['test']}-{number}") for number, case in numbered]
     return found
 
 
 def running(program, folder, uses_envoy):
+    needs.root("ports 80 and 443 need root")
     needs.programs("openssl")
     runner = Runner(program, folder, uses_envoy)
     with runner.mesh:
@@ -42,8 +42,10 @@ def running(program, folder, uses_envoy):
 
 
 def check(runner, test, case):
+    for name in test["features"]:
+        needs.skip_if(SKIPPED_FEATURES.get(name))
     if case["protocol"] == "udp" and runner.client_options:
-        pytest.skip("on purpose: only a node's own gateway serves UDP")
+        needs.skip_if("only a node's own gateway serves UDP")
     runner.prepare(test, gateway_of(case))
     problem = runner.distribution(case) if "weights" in case else runner.check(case)
     assert problem is None, f"{problem}: {json.dumps(case)[:400]}"

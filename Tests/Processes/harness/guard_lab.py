@@ -13,6 +13,7 @@ import os
 import signal
 import subprocess
 from collections.abc import Iterator, Mapping, Sequence
+from unittest import mock
 
 from kubernetes_tools import API
 from mesh import Mesh, eventually, has_ended
@@ -138,7 +139,7 @@ class GuardLab(Mesh):
         super().__init__(program, nodes=2, start_options=["--workers", "1"], reloads=True)
         self.connections: dict[int, http.client.HTTPConnection] = {}
         self.marks: int = 0
-        os.environ["SWIFT_BACKTRACE"] = "enable=no"
+        self.at_end.enter_context(mock.patch.dict(os.environ, SWIFT_BACKTRACE="enable=no"))
 
     def open(self) -> None:
         self.start()

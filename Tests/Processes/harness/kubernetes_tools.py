@@ -78,9 +78,7 @@ def install():
 
 def tool(name):
     if not (TOOLS / name).exists():
-        import pytest  # Benchmarks use this file, too, and run without it.
-
-        pytest.skip(f"{name} could not be installed")
+        raise RuntimeError(f"{name} could not be installed")
     return str(TOOLS / name)
 
 

@@ -28,6 +28,10 @@ PATIENT = ("--timeout", "2m")
 PR_SET_CHILD_SUBREAPER = 36
 
 
+def adopt_orphans(is_wanted):
+    ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, int(is_wanted), 0, 0, 0)
+
+
 class UnixConnection(http.client.HTTPConnection):
     def __init__(self, path, timeout):
         super().__init__("localhost", timeout=timeout)
@@ -61,7 +65,7 @@ class Mesh:
         self.at_end.callback(self._tear_down)
         if reloads:
             # Successors become children of this process, as they do of systemd.
-            ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
+            adopt_orphans(True)
             self.at_end.callback(self._kill_successors)
         os.mkdir(f"{self.directory}/seed")
         file = {

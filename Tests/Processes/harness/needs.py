@@ -1,7 +1,7 @@
-"""The things that rings need of the machine. Each function installs what is missing, or skips the cases that called it.
+"""The things that rings need of the machine. Each function installs what is missing, and fails if it cannot.
 
-`make ci` expects a skip whose reason says "need root", "this machine" or "no conformance data" (scripts/test/stages/verdicts.py).
-Run as a program, this file downloads what the rings of every `make ci` need.
+`skip_if` is the only way to skip a case: conftest.py fails any other skip.
+Run as a program, this file downloads what the rings of `make ci` need.
 """
 
 from __future__ import annotations
@@ -29,9 +29,25 @@ CONFORMANCE = pathlib.Path(os.environ.get("MESH_CONFORMANCE") or ROOT / ".build/
 NO_CONFORMANCE = "no conformance data: set MESH_CONFORMANCE to its folder"
 
 
+class DeclaredSkip(pytest.skip.Exception):
+    pass
+
+
 def skip_if(reason: str | None) -> None:
+    """For what no installation can supply: root, a feature of the kernel, data that is not published, or an option."""
     if reason:
-        pytest.skip(reason, allow_module_level=True)
+        raise DeclaredSkip(reason, allow_module_level=True)
+
+
+def root(reason: str) -> None:
+    skip_if(reason if os.geteuid() != 0 else None)
+
+
+def installed(failure: str | None) -> None:
+    """Only root can be expected to install everything."""
+    if failure:
+        root(failure)
+        pytest.fail(failure, pytrace=False)
 
 
 def install(name: str, *arguments: str) -> subprocess.CompletedProcess[str]:
@@ -42,15 +58,20 @@ def install(name: str, *arguments: str) -> subprocess.CompletedProcess[str]:
 def programs(*names: str) -> None:
     said = install("tools", *names).stdout.strip()
     missing = [name for name in names if not shutil.which(name)]
-    skip_if(f"missing: {', '.join(missing)}; {said}" if missing else None)
+    installed(f"missing: {', '.join(missing)}; {said}" if missing else None)
+
+
+def packages(*names: str) -> None:
+    done = install("packages", "--no-password", *names)
+    installed(done.stdout.strip() if done.returncode else None)
 
 
 @functools.cache
 def xds_packages() -> None:
-    """Makes Envoy, grpcio, Envoy's messages, wasmtime, h2 and PyYAML available to this process and its children."""
+    """Makes Envoy, grpcio, Envoy's messages, wasmtime, h2, websockets and PyYAML available to this process and its children."""
     done = install("xds-clients", sys.executable)
     place = done.stdout.strip()
-    skip_if(place if done.returncode else None)
+    installed(place if done.returncode else None)
     sys.path.insert(1, place)
     importlib.invalidate_caches()
     os.environ.update(PYTHONPATH=place, PATH=f"{place}/envoy/_bin:{os.environ['PATH']}")
@@ -61,7 +82,7 @@ def httpx() -> None:
     """Makes httpx available to this process. For HTTP/2 it needs the h2 of `xds_packages`."""
     done = install("python-packages", sys.executable, "httpx", "httpx==0.29.0")
     place = done.stdout.strip()
-    skip_if(place if done.returncode else None)
+    installed(place if done.returncode else None)
     sys.path.insert(1, place)
     importlib.invalidate_caches()
 
@@ -69,21 +90,20 @@ def httpx() -> None:
 def go_libraries() -> None:
     """Installs Go's HTTP/2 and gRPC into /usr/share/gocode."""
     if not all(os.path.isdir(f"/usr/share/gocode/src/{name}") for name in ("golang.org/x/net/http2", "google.golang.org/grpc")):
-        done = install("packages", "--no-password", "golang-golang-x-net-dev", "golang-google-grpc-dev")
-        skip_if(done.stdout.strip() if done.returncode else None)
+        packages("golang-golang-x-net-dev", "golang-google-grpc-dev")
 
 
 def luajit() -> None:
     if not ctypes.util.find_library("luajit-5.1"):
-        done = install("packages", "--no-password", "libluajit-5.1-2")
-        skip_if(done.stdout.strip() if done.returncode else None)
+        packages("libluajit-5.1-2")
 
 
 def wasm_compiler() -> str:
     """A clang that links WebAssembly, which Swift's toolchain has."""
     linker = shutil.which("wasm-ld")
     clang = linker and shutil.which("clang", path=os.path.dirname(linker))
-    return clang or pytest.skip("clang with wasm-ld is missing")
+    installed(None if clang else "clang with wasm-ld is missing")
+    return clang
 
 
 def kubernetes_clients() -> None:
@@ -121,7 +141,7 @@ def earlier_program(source: str, present: str) -> str:
     try:
         return earlier.program_of(source, present)
     except earlier.NoHistory as reason:
-        pytest.skip(str(reason))
+        raise DeclaredSkip(str(reason)) from None
 
 
 def debian_image(packages: Sequence[str] = (), base: str = debian.IMAGE) -> str:
@@ -142,5 +162,5 @@ def docker(version: int = 28, packages: Sequence[str] = ()) -> compose_hosts.Eng
 if __name__ == "__main__":
     for download in (xds_packages, kubernetes_clients, debian_image):
         # The ring tries again, and reports the reason.
-        with contextlib.suppress(pytest.skip.Exception, subprocess.CalledProcessError):
+        with contextlib.suppress(DeclaredSkip, pytest.fail.Exception, subprocess.CalledProcessError, RuntimeError):
             download()

@@ -466,7 +466,7 @@ DEATHS = [("finalize-order", True), ("order-plz", True), ("sign-me-up", True), (
 @pytest.mark.parametrize(("step", "writes"), DEATHS)
 def test_the_orderer_dies_before_it_hears_the_answer(door, minutes, step, writes):
     if not minutes and (step, writes) not in DEATHS[:2]:
-        pytest.skip("left to make acme on purpose")
+        needs.skip_if("needs --minutes")
     name, killed = f"dies-{step.lower()}", []
     accounts, issued = door.witness.count("sign-me-up", 201), door.witness.count("finalize-order", 200)
 
@@ -537,7 +537,7 @@ def test_external_account_binding(door, issue):
 
 def test_short_certificates_under_load(door, minutes):
     if not minutes:
-        pytest.skip("left to make acme on purpose")
+        needs.skip_if("needs --minutes")
     door.start_pebble(life=60)
     host = f"short.{ZONE}"
     door.store(PLAIN, door.issuer("short"), certificate("short", "short"), gateway("short"))

@@ -137,8 +137,7 @@ def test_an_address_that_is_published_late_costs_no_validation(door):
 
 
 def test_lexicon_proves_a_wildcard(door):
-    missing = needs.install("packages", "--no-password", "python3-dnspython")
-    needs.skip_if(missing.stdout.strip() if missing.returncode else None)
+    needs.packages("python3-dnspython")
     solver = "[{dns01: {webhook: {groupName: mesh-node.io, solverName: lexicon, config: {provider: ddns}}}}]"
     door.store(door.issuer("lexicon", solver), certificate("wild", f"*.{PUBLIC_ZONE}", issuer="lexicon"))
     assert "cannot read" in eventually(lambda: door.report("wild").get("problem"), "the lack of credentials is named", 60)

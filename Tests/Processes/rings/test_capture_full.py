@@ -14,6 +14,10 @@ from capture_scene import STRICT, attach_running_services, load, outside_calls, 
 from mesh import eventually
 from paths import RETRY, ROOT
 
+needs.xds_packages()
+
+import yaml
+
 HOST_PACKAGES = {
     "databases": "postgresql mariadb-server redis-server", "clients": "postgresql-client mariadb-client-core redis-tools",
     "resolved": "systemd-resolved libnss-resolve nscd", "ufw": "ufw", "firewalld": "firewalld", "podman": "podman crun netavark iptables",
@@ -183,7 +187,6 @@ def test_podman(lab):
 
 def test_the_container_of_the_daemon_set(lab):
     """Its command with its environment, capabilities, mounts and probes, under systemd in the place of a kubelet."""
-    yaml = pytest.importorskip("yaml")
     _, manifest = yaml.safe_load_all((ROOT / "packaging/kubernetes/daemonset.yaml").read_text())
     [container] = manifest["spec"]["template"]["spec"]["containers"]
     paths = {mount["name"]: mount["mountPath"] for mount in container["volumeMounts"]}

@@ -1,7 +1,7 @@
 """Real clients through two hops of the mesh: curl, h2load, wrk, grpcio, websockets; nginx and Python servers as applications.
 
 A client speaks to the gateway of n1; the applications stand behind n2; between the nodes is mTLS. Every case looks at what
-arrived, not only at statuses. A case whose client is missing is skipped.
+arrived, not only at statuses.
 """
 
 import asyncio
@@ -17,6 +17,11 @@ import needs
 import pytest
 from mesh import Mesh, eventually
 from paths import APPS
+
+needs.xds_packages()
+
+import grpc
+import websockets
 
 GATEWAY_PORT = 8080
 BANNER_PORT = 8090
@@ -121,7 +126,6 @@ class Run:
 
     def routed(self, name, target, options=()):
         """Python's gRPC as a workload: all calls are for v3, and gRPC servers speak first."""
-        pytest.importorskip("grpc")
         workload = self.mesh.run(
             name, 9100, [sys.executable, f"{APPS}/grpc_routes.py", "call", target, str(self.options.calls)], node="n1",
             options=[*options, "--health-exec", "true"])
@@ -271,7 +275,6 @@ def test_h2load(run):
 
 
 def test_grpc(run):
-    grpc = pytest.importorskip("grpc")
     calls = run.options.calls
     channel = grpc.insecure_channel(
         f"{run.gateway}:{GATEWAY_PORT}", options=[("grpc.default_authority", "grpc.test")])
@@ -306,8 +309,6 @@ def test_grpc_through_forward(run):
 
 
 def test_websocket(run):
-    websockets = pytest.importorskip("websockets")
-
     async def talk():
         address = f"ws://websocket.test:{GATEWAY_PORT}/"
         async with websockets.connect(address, host=run.gateway, port=GATEWAY_PORT, max_size=None) as connection:

@@ -202,7 +202,7 @@ def test_a_service_that_publishes_more_ports_than_labels_hold_is_attached(site):
 def test_an_adopted_container_with_an_address_on_the_hosts_network_has_no_private_ports(site):
     host = site.back
     if not host.succeeds("ip link add lan up type bridge; ip link add tried link lan type macvlan"):
-        pytest.skip("this machine has no macvlan")
+        needs.skip_if("this machine has no macvlan")
     host.run("ip link delete tried; docker network create -d macvlan -o parent=lan --subnet 192.0.2.0/25 lan")
     host.run(f"docker {RUN} -d --name direct --network lan base busybox httpd -f -p 8000")
     eventually(lambda: "port 8000 counts as open to other hosts" in host.text("mesh-node adopt direct"), "the plan says so", 60)
@@ -216,7 +216,7 @@ def test_an_adopted_container_with_an_address_on_the_hosts_network_has_no_privat
 def test_an_adopted_container_on_an_overlay_network_has_no_private_ports(site):
     host = site.back
     if not host.succeeds("ip link add tried type vxlan id 1 dstport 4789; ip link delete tried"):
-        pytest.skip("this machine has no VXLAN")
+        needs.skip_if("this machine has no VXLAN")
     host.run(f"docker swarm init --advertise-addr {host.address}; docker network create -d overlay --attachable wide")
     host.run(f"docker {RUN} -d --name spread --network wide base busybox httpd -f -p 8000")
     eventually(lambda: "--port 8000" in host.text("mesh-node adopt spread"), "the container listens", 60)

@@ -83,7 +83,7 @@ def add(site, rule):
     if rule.is_of_units:
         site.restart_units()
         if site.host.succeeds("curl -sm 1 127.0.0.1:8100"):
-            pytest.skip("this machine cannot filter the addresses of a unit")
+            needs.skip_if("this machine cannot filter the addresses of a unit")
 
 
 def test_calls_work_or_attach_refuses(site, rule):

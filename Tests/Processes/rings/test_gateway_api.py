@@ -4,7 +4,6 @@ Every Gateway of the suite has an address of its own there; here a node has one.
 With --envoy the gateway and the sidecars are Envoys that the node configures. scripts/test/conformance counts the results.
 """
 
-import os
 import pathlib
 
 import needs
@@ -13,11 +12,10 @@ from gateway_suite import HAS_UPSTREAM, UPSTREAM, cases_of, check, running
 
 OWN = pathlib.Path(__file__).with_name("gateway-cases")
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="ports 80 and 443 need root")
-
 
 @pytest.fixture(scope="module")
 def upstream(mesh_node, pytestconfig):
+    needs.skip_if(None if HAS_UPSTREAM else needs.NO_CONFORMANCE)
     yield from running(mesh_node, UPSTREAM, pytestconfig.option.envoy)
 
 
@@ -26,8 +24,7 @@ def own(mesh_node, pytestconfig):
     yield from running(mesh_node, OWN, pytestconfig.option.envoy)
 
 
-@pytest.mark.skipif(not HAS_UPSTREAM, reason=needs.NO_CONFORMANCE)
-@pytest.mark.parametrize(("test", "case"), cases_of(UPSTREAM))
+@pytest.mark.parametrize(("test", "case"), cases_of(UPSTREAM) or [(None, None)])
 def test_upstream(upstream, test, case):
     check(upstream, test, case)
 

@@ -297,7 +297,7 @@ def test_a_teams_scripts_share_a_limit_of_memory(mesh_node):
     needs.luajit()
     memory = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
     if (count := memory // 16 // (96 << 20) + 2) > 48:
-        pytest.skip("this machine has so much memory that a team's scripts cannot reach their share")
+        needs.skip_if("this machine has so much memory that a team's scripts cannot reach their share")
     shop = routes("shop/cart", ["shop.test"], ["default/door"], to("cart", "shop"))
     with GuardLab(mesh_node) as lab:
         lab.configure(scriptNamespaces=["shop"])

@@ -135,7 +135,7 @@ def test_one_holder_while_gossip_is_blocked_for_a_minute(mesh_node, trials):
 
 @pytest.mark.parametrize("interval", [1, 0.1])
 def test_keepalived_beside_it(mesh_node, trials, interval, timed, capsys):
-    needs.skip_if(not timed and "left to --timed on purpose: it only measures keepalived")
+    needs.skip_if(not timed and "needs --timed: it only measures keepalived")
     needs.programs("keepalived")
 
     def start(node):

@@ -32,7 +32,7 @@ SITE = f"https://{HOST}"
 def door(mesh_node, own_host):
     needs.programs("pebble", "knotd", "openssl")
     # Before the door replaces the resolver.
-    with contextlib.suppress(pytest.skip.Exception):
+    with contextlib.suppress(needs.DeclaredSkip):
         needs.programs("chromium")
         needs.conda_programs("gitea")
     with Door(mesh_node) as door:

@@ -286,7 +286,7 @@ def test_a_workload_that_does_not_return_is_dropped(mesh):
 def test_a_private_network_outlasts_a_reload(without_front):
     needs.programs("nft")
     if subprocess.run(["unshare", "--user", "--net", "true"], capture_output=True).returncode != 0:
-        pytest.skip("this machine has no user namespaces")
+        needs.skip_if("this machine has no user namespaces")
     mesh = without_front
     mesh.run_front("n2", ["--capture", "private"])
     eventually(lambda: answers(mesh.addresses["n1"]), "the gateway answers", 60)
@@ -302,7 +302,7 @@ def test_check_names_a_peer_that_is_down(mesh):
 
 def test_a_node_with_ipv6_is_checked_and_reloaded(stopped):
     if not has_ipv6():
-        pytest.skip("this machine has no IPv6")
+        needs.skip_if("this machine has no IPv6")
     mesh = stopped
     second = mesh.addresses["n1"]
     mesh.move("n1", "::1", secondAddress=second)

@@ -41,7 +41,7 @@ class Shell:
         unshare = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child", *(["--map-root-user"] if os.geteuid() else [])]
         probe = subprocess.run([*unshare, "true"], capture_output=True, text=True)
         if probe.returncode:
-            pytest.skip(f"needs namespaces: {probe.stderr.strip()}")
+            needs.skip_if(f"needs namespaces: {probe.stderr.strip()}")
         self.folder = folder
         self.process = subprocess.Popen(
             [*unshare, "bash", "-e"],

@@ -25,8 +25,6 @@ QUESTIONS_PER_SECOND = 2000
 LAG_SECONDS_MAX = 0.5
 NEAR, FAR, BOTH, HALF, WEB = 7001, 7002, 7003, 7004, 7080
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="port 53 needs root")
-
 KNOT = """
 server:
   rundir: {folder}
@@ -112,6 +110,7 @@ def question(number):
 
 @pytest.fixture(scope="module")
 def site(mesh_node):
+    needs.root("port 53 needs root")
     needs.programs("knotd", "dig")
     with UDPMesh(mesh_node, start_options=["--workers", "2"], reloads=True) as site:
         site.start()
@@ -169,11 +168,12 @@ def test_questions_from_changing_ports_leave_no_flows(site, pytestconfig):
 
 
 def test_the_conformance_cases_of_udproute_pass(mesh_node):
+    needs.root("port 53 needs root")
     """Those that send datagrams; GatewayStatusConformanceTests has the checks of their status."""
     import gateway_suite as suite
 
     if not suite.HAS_UPSTREAM:
-        pytest.skip(needs.NO_CONFORMANCE)
+        needs.skip_if(needs.NO_CONFORMANCE)
     cases = [case for case in suite.cases_of(suite.UPSTREAM) if case.id.startswith("UDPRoute")]
     assert cases and not any(case.marks for case in cases)
     with contextlib.contextmanager(suite.running)(mesh_node, suite.UPSTREAM, uses_envoy=False) as runner:

@@ -384,7 +384,7 @@ def test_endpoints_may_have_ipv6_addresses_and_names(mesh):
         with socket.create_server(("::1", 0), family=socket.AF_INET6) as free:
             port = free.getsockname()[1]
     except OSError:
-        pytest.skip("this machine has no IPv6")
+        needs.skip_if("this machine has no IPv6")
     for name, address in (("six", "::1"), ("four", "127.0.0.1")):
         mesh.spawn(name, [sys.executable, f"{APPS}/xds_apps.py", "grpc", address, str(port)])
     for host, resolution, address in (("six.example", "STATIC", "::1"), ("named.example", "DNS_ROUND_ROBIN", "localhost")):
@@ -616,7 +616,7 @@ def test_clients_of_a_node_with_ipv6_outlast_a_reload(mesh_node):
         return *(request(mesh.proxy(caller), f"http://{called}:9080/")[0] for caller, called in pairs), *call(mesh, "echo")
 
     if not has_ipv6():
-        pytest.skip("this machine has no IPv6")
+        needs.skip_if("this machine has no IPv6")
     with XDSMesh(mesh_node, nodes=1) as mesh:
         address = mesh.addresses["n1"]
         mesh.move("n1", "::1")

@@ -112,7 +112,7 @@ def test_these_requests_tell_allowed_from_denied(mesh):
     assert decisions(mesh, group) == [(503, 503), (403, 403)]
 
 
-@pytest.mark.skipif(not GROUPS, reason=needs.NO_CONFORMANCE)
-@pytest.mark.parametrize("group", [pytest.param(group, id=group["name"]) for group in GROUPS if requests_of(group)])
+@pytest.mark.parametrize("group", [pytest.param(group, id=group["name"]) for group in GROUPS if requests_of(group)] or [None])
 def test_envoy_decides_like_the_node(mesh, group):
+    needs.skip_if(None if group else needs.NO_CONFORMANCE)
     assert [(case, node, envoy) for case, (node, envoy) in zip(requests_of(group), decisions(mesh, group)) if node != envoy] == []

@@ -3,12 +3,10 @@ import Simulation
 import TestSupport
 import Testing
 
-/// Whole nodes under faults, and storms over Raft alone: fixed seeds and a fresh one each time. `make simulate` runs many more;
+/// Whole nodes under faults, and storms over Raft alone, with fixed seeds. `make simulate` draws new ones;
 /// what they found has a test of its own, because a seed shows something else with every change.
 struct NodeClusterTests {
-  private static let fixed: [UInt64] = [6]
-
-  @Test(arguments: fixed + [UInt64.random(in: 1_000_000...(1 << 38)) * 4])
+  @Test(arguments: [6, 4_000_000])
   func `a cluster of whole nodes keeps every promise under faults and converges when they end`(_ seed: UInt64) {
     let run = NodeRun(seed: seed)
     let words = run.violations.joined(separator: "\n")
@@ -18,7 +16,7 @@ struct NodeClusterTests {
 
   /// What these seeds found was wrong in the simulation: a leader of an earlier term was asked for what was decided in a later
   /// one (4), entries were applied while others still were (35), and a late write left a gap where a log had rotted.
-  @Test(arguments: sampled([4, 35, 471_644_047_766, UInt64.random(in: 1_000_000...(1 << 40))]))
+  @Test(arguments: sampled([4, 35, 471_644_047_766, 1_000_000]))
   func `servers of one log keep every promise while leaders come and go, and decide again when that ends`(_ seed: UInt64) {
     let run = RaftRun(seed: seed)
     #expect(run.violations.isEmpty, "simulate raft 1 \(seed)\n\(run.violations.joined(separator: "\n"))\n\(run.summary)")

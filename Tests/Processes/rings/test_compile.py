@@ -1,10 +1,11 @@
-"""The stages reuse what `make demo` has built in a terminal."""
+"""The tests reuse what `make demo` has built in a terminal."""
 
-import pathlib
 import pty
 import subprocess
 
-COMPILE = pathlib.Path(__file__).resolve().parents[2] / "build/compile"
+from paths import ROOT
+
+COMPILE = ROOT / "scripts/build/compile"
 MANIFEST = """// swift-tools-version:6.0
 import PackageDescription
 let package = Package(name: "Small", targets: [.target(name: "Small")])
