@@ -61,7 +61,7 @@ def test_the_libraries_that_are_missing_are_installed_or_named(tree, managers, s
     assert said in (tree / "calls").read_text() + done.stderr
 
 
-@pytest.mark.parametrize("goal", ["demo", "build", "test", "check", "unit", "package", "trial-package", "debug", "arm64"])
+@pytest.mark.parametrize("goal", ["demo", "build", "test", "ci", "unit", "package", "trial-package", "all-suites", "arm64"])
 def test_on_a_mac_make_names_the_container(tree, goal):
     for name in ("Makefile", "Tests/long.mk", "Tests/Benchmarks/bench.mk"):
         (tree / name).parent.mkdir(exist_ok=True)
