@@ -36,8 +36,11 @@ groups:
         annotations:
           summary: "The clock of {{ $labels.node }} differs from Prometheus' by {{ $value | humanizeDuration }}"
           action: timedatectl
+      # Without a quorum no role has a holder, and MeshProblem reports that once.
       - alert: MeshRoleWithoutHolder
-        expr: sum by (cluster, role) (mesh_role_held) == 0
+        expr: >-
+          sum by (cluster, role) (mesh_role_held) == 0
+          unless on (cluster) max_over_time(mesh_problems{code="no_quorum"}[1m]) > 0
         for: 2m
         labels: {severity: warning}
         annotations:

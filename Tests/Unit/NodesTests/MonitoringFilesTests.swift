@@ -17,7 +17,6 @@ struct MonitoringFilesTests {
 
   @Test func `the configuration and its alerts are valid`() throws {
     try check(["check", "config", Self.folder + "/prometheus.yml"])
-    try check(["check", "rules", Self.folder + "/named-alerts.yml"])
   }
 
   /// What is right in a mesh at rest, and what its alerts say when a node is gone and a service fails.
@@ -112,6 +111,31 @@ struct MonitoringFilesTests {
               exp_alerts:
                 - exp_labels: {severity: critical, app: mesh-node, node: n2}
                   exp_annotations: {summary: Node n2 does not answer, action: mesh-node members}
+
+      """
+    try write(text, to: file)
+    try check(["test", "rules", file])
+  }
+
+  @Test func `a lost quorum notifies once, and a role without a holder only beside a quorum`() throws {
+    let directory = try makeTemporaryDirectory()
+    defer { try? FileManager.default.removeItem(atPath: directory) }
+    let file = directory + "/rules.yml"
+    let text = """
+      rule_files: [\(Self.folder)/alerts.yml]
+      evaluation_interval: 1m
+      tests:
+        - interval: 1m
+          input_series:
+            - {series: 'mesh_problems{cluster="lost",code="no_quorum",level="error"}', values: '1x20'}
+            - {series: 'mesh_role_held{cluster="lost",role="configuration"}', values: '0x20'}
+            - {series: 'mesh_role_held{cluster="whole",role="configuration"}', values: '0x20'}
+          promql_expr_test:
+            - expr: count by (alertname, cluster) (ALERTS{alertstate="firing"})
+              eval_time: 15m
+              exp_samples:
+                - {labels: '{alertname="MeshProblem",cluster="lost"}', value: 1}
+                - {labels: '{alertname="MeshRoleWithoutHolder",cluster="whole"}', value: 1}
 
       """
     try write(text, to: file)

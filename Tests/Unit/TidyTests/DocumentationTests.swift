@@ -143,7 +143,7 @@ import Testing
   /// `OfferedNamesTests` holds that page to the program.
   @Test func `every metric that Grafana and the alerts ask for is described`() {
     let monitoring = Self.contents(of: "docs/reference/monitoring.md")
-    let files = ["alerts.yml", "named-alerts.yml"] + ["mesh", "service", "workload", "nodes"].map { "dashboards/\($0).json" }
+    let files = ["alerts.yml"] + ["mesh", "service", "workload", "nodes"].map { "dashboards/\($0).json" }
     for file in files {
       let text = Self.contents(of: "monitoring/\(file)")
       let asked = Set(text.matches(of: /(?:mesh|istio)_[a-z_]+/).map { String($0.output.replacing("_bucket", with: "")) })
