@@ -25,7 +25,7 @@
     - name: Refuse a downgrade
       ansible.builtin.fail:
         msg: >-
-          {{ inventory_hostname }} has a newer version than {{ mesh_node_packages }}. To go back, read the data formats in
+          {{ inventory_hostname }} has a newer version than {{ mesh_node_packages }}. To go back, read "Downgrade" in
           upgrading.md, and set mesh_node_allow_downgrade.
       when: mesh_node_comparison.stdout_lines[-1] == 'older' and not mesh_node_allow_downgrade | bool
 
