@@ -175,9 +175,7 @@ actor NodeRuntime {
         authorityKey: parts.authority.key, contacts: options.token?.contacts ?? [],
         controlKey: options.token == nil ? ControlKeyFile(in: parts.directory).key : [])
       try links.listen()
-      try await cluster.start(forward: RemoteProposals.forward(using: system)) { [system] in
-        await NodeInspection.version(of: $0, using: system)
-      }
+      try await cluster.start(forward: RemoteProposals.forward(using: system))
       try startServers()
     } catch let error as SystemError {
       throw StartFailure(error, of: node)

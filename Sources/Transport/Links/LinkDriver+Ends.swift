@@ -42,11 +42,9 @@ extension LinkDriver {
     if isClosing, peers.values.allSatisfy({ $0.link == nil && $0.retired.isEmpty }) { reportClosed() }
   }
 
-  func refuseProcess(of peer: LinkPeer, _ denial: LinkDenial) {
-    let links = peers[peer.node]?.all ?? []
-    guard let process = links.first(where: { $0.outbox?.id == peer.link })?.peer else { return }
-    with(peer.node) { $0.refusedProcess = (process.incarnation, denial) }
-    for link in links { link.close(.goodbye(denial.text)) }
+  func refuseProcess(of node: NodeName, incarnation: UInt64, _ denial: LinkDenial) {
+    with(node) { $0.refusedProcess = (incarnation, denial) }
+    for link in peers[node]?.all ?? [] where link.peer?.incarnation == incarnation { link.close(.goodbye(denial.text)) }
   }
 
   private static func refusal(_ end: Link.End) -> LinkRejection? {

@@ -150,9 +150,9 @@ public final class LinkNetwork: FrameCarrier {
   /// Reruns `onAdmission` for the given nodes that were admitted by the join secret alone, and closes denied links.
   public func judgeAgain(_ nodes: Set<NodeName>) { loop.post { [driver] in driver.value.judgeAgain(nodes) } }
 
-  /// Closes the links to the peer's process and refuses it from now on. The node's next process is evaluated afresh.
-  public func refuseProcess(of peer: LinkPeer, _ denial: LinkDenial) {
-    loop.post { [driver] in driver.value.refuseProcess(of: peer, denial) }
+  /// Closes the links to the node's process of this incarnation, and refuses it from now on. Its other processes are unaffected.
+  public func refuseProcess(of node: NodeName, incarnation: UInt64, _ denial: LinkDenial) {
+    loop.post { [driver] in driver.value.refuseProcess(of: node, incarnation: incarnation, denial) }
   }
 
   /// Ends all links, and refuses every peer from now on. It goes on dialling, so that the peers learn why.

@@ -13,10 +13,8 @@ extension ClusterCore {
     if !peerClass.speaksForTheLog, let act = FrameRights.reservedAct(of: frame) {
       return denied(peerClass.denial(of: act, to: node))
     }
-    peerVersions.note(frame, from: node)
-    guard passesVersionGate(frame, from: peer) else { return }
-    // A frame's id is the sender's generation plus one. Nodes of 0.3 and older send zero.
-    let generation = frame.id == 0 ? raft.state.generation : Generation(frame.id - 1)
+    // A frame's id is the sender's generation plus one. `SurvivorSurvey` sends zero, and its requests hold in any generation.
+    let generation = Generation(max(frame.id, 1) - 1)
     switch frame.kind {
     // Raft terms must not cross cluster generations. A node from an earlier generation first catches up as an observer.
     case .raft where generation != raft.state.generation, .lease where generation != raft.state.generation: break
@@ -37,17 +35,5 @@ extension ClusterCore {
         frame.body, from: node, speaksForTheLog: peerClass.speaksForTheLog && generation >= raft.state.generation)
     default: break
     }
-  }
-
-  private func passesVersionGate(_ frame: Frame, from peer: LinkPeer) -> Bool {
-    // Only an admitted control node serves the log, and may query a peer's version.
-    guard frame.id == 0, raft.state.trust.nodes.contains(local.name), speaksForCluster(local.name) else { return true }
-    return peerVersions.passes(frame, from: peer) { [self] version in learn(version, of: peer) }
-  }
-
-  private func learn(_ version: PeerVersion, of peer: LinkPeer) {
-    guard !isStopped else { return }
-    if version == .tooOld { links.refuseProcess(of: peer, VersionGate.denial(of: peer.node)) }
-    for frame in peerVersions.learn(version, on: peer.link) { received(frame, from: peer) }
   }
 }

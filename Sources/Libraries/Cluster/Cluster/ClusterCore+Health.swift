@@ -16,7 +16,6 @@ extension ClusterCore {
       raft: raftStatus, state: raft.state, recent: raft.recent, report: report, live: livePeers)
     situation.refusals = linkLedger.lastingRefusals(at: now)
     situation.report.waiting = raft.disk.watch.waiting(at: now)
-    situation.older = peerVersions.nodesWithoutHealthPoll
     situation.gracePeriod = membership.gracePeriod
     situation.logCoversState = raft.logCoversState
     return situation

@@ -106,6 +106,14 @@ extension ClusterCore {
     }
   }
 
+  /// An entry may be older than its node's upgrade, so only the process that has published it is refused.
+  func refuseTheOutdated(_ entries: [RegistryEntry]) {
+    for entry in entries {
+      guard let denial = OutdatedPeer.denial(of: entry) else { continue }
+      links.refuseProcess(of: entry.key.owner, incarnation: entry.version.incarnation, denial)
+    }
+  }
+
   func part(from node: NodeName, reason: String) {
     links.disconnect(node, reason: reason)
     guard let member = membership.member(node), member.state.isLive else { return }

@@ -37,7 +37,6 @@ final class ClusterCore {
 
   // Other nodes
   var linkLedger = LinkLedger()
-  let peerVersions: PeerVersions
   var newcomers = JoiningNodes()
 
   init(
@@ -58,7 +57,6 @@ final class ClusterCore {
     }
     keys = MembershipKeys(of: local, secrets: secrets, links: links)
     leaderDuties = LeaderDuties(on: loop)
-    peerVersions = PeerVersions(on: loop)
     let verifier = EntryVerifier(trust: trust) { clock.seconds }
     let signing = EntrySigning(identity.key)
     raft = try RaftDriver(
@@ -109,16 +107,15 @@ final class ClusterCore {
     return socketAddress
   }
 
-  func start(forward: @escaping ClusterRuntime.Forward, askVersion: @escaping ClusterRuntime.AskVersion) throws {
-    peerVersions.start(asking: askVersion)
+  func start(forward: @escaping ClusterRuntime.Forward) throws {
     self.forward = forward
     let bound = LoopBound(self, on: loop)
     links.onFrame([.raft, .membership, .registry, .lease, .catchUp, .progress, .rollCall]) { peer, frame in
       bound.value.received(frame, from: peer)
     }
-    links.onLinkClosed { peer, _ in bound.value.peerVersions.forget(peer.link) }
     links.allow { bound.value.membership.gracePeriod * 2 }
     partFromTheRemoved()
+    refuseTheOutdated(registry.registry.ownersWithEntries.compactMap { registry.registry.entry(.node($0)) })
     try membership.start()
     try ownEntries.publishNode()
     registry.start()
@@ -149,7 +146,6 @@ final class ClusterCore {
 
   func send(_ kind: FrameKind, _ lane: Lane, _ body: [UInt8], to node: NodeName) {
     guard let link = links.link(to: node) else { return }
-    // A frame's id carries this node's generation plus one, because nodes of 0.3 and older send zero.
     _ = links.send(Frame(kind: kind, lane: lane, id: raft.state.generation.number + 1, body: body), on: link)
   }
 
@@ -247,6 +243,7 @@ final class ClusterCore {
     publisher.registryChanged()
     entriesChanged(changes)
     auditUngranted(changes)
+    refuseTheOutdated(changes.compactMap(\.new))
     let areArrivals: Bool = changes.allSatisfy { UpdateBatching.mayWait(entryFrom: $0.old, to: $0.new, at: local.name) }
     if areArrivals, !changes.isEmpty { publish(.registry, gap: batchGap) } else { publish(.registry) }
   }

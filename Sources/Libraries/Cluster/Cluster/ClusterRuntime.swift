@@ -47,8 +47,6 @@ public actor ClusterRuntime {
   public typealias Forward =
     @Sendable (_ command: ControlCommand, _ leader: NodeName, _ deadline: ContinuousClock.Instant) async throws -> LeaderReply
 
-  public typealias AskVersion = @Sendable (NodeName) async -> PeerVersion
-
   /// Call this before the links start listening.
   ///
   /// - Parameter contacts: the nodes that a join token names, which may be newer than those of the cluster file.
@@ -62,9 +60,7 @@ public actor ClusterRuntime {
   }
 
   /// Starts gossip, consensus and registry. Links have to listen already.
-  public func start(forward: @escaping Forward, askVersion: @escaping AskVersion) throws {
-    try core.start(forward: forward, askVersion: askVersion)
-  }
+  public func start(forward: @escaping Forward) throws { try core.start(forward: forward) }
 
   public func stop() { core.stop() }
 

@@ -160,8 +160,7 @@ import Testing
     let first = try LinkNode("b", incarnation: 1, try Credentials("b").link())
     first.network.setPeers([host.name: host.address])
     _ = try await host.log.up("b")
-    let link = try #require(host.network.link(to: first.name))
-    host.network.refuseProcess(of: LinkPeer(node: first.name, link: link), LinkDenial(.versionMismatch, "upgrade b"))
+    host.network.refuseProcess(of: first.name, incarnation: 1, LinkDenial(.versionMismatch, "upgrade b"))
     let (code, words) = try await first.log.refusal(byPeer: true)
     #expect(code == .versionMismatch)
     #expect(words.hasSuffix("refused this node: upgrade b"))
@@ -169,6 +168,11 @@ import Testing
     let next = try LinkNode("b", incarnation: 2, try Credentials("b").link())
     next.network.setPeers([host.name: host.address])
     _ = try await next.log.up("a")
+    try await eventually("the second link to be up") { host.log.all.count { if case .up = $0 { true } else { false } } == 2 }
+    let link = try #require(host.network.link(to: next.name))
+    host.network.refuseProcess(of: next.name, incarnation: 1, LinkDenial(.versionMismatch, "upgrade b"))
+    #expect(await host.network.statistics().count == 1)
+    #expect(host.network.link(to: next.name) == link)
     await next.stop()
     await host.stop()
   }

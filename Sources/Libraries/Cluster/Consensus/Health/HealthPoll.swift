@@ -13,8 +13,6 @@ public struct HealthPoll: Sendable {
     /// The other members that run according to gossip, sorted.
     public var live: [NodeName]
     public var refusals: [Refusal] = []
-    /// Nodes of version 0.3, which have no health poll. Remove this when support for 0.3 ends.
-    public var older: Set<NodeName> = []
     /// Whether the Raft log, or its snapshot, covers the last entry that was applied to the state (`Raft.covers`).
     public var logCoversState: Bool = true
     /// The grace period for CPU overload only, because health polls never wait for a disk.
@@ -122,8 +120,6 @@ public struct HealthPoll: Sendable {
     answers = answers.filter { now - $0.value.at < situation.freshness }
     askers = askers.filter { now - $0.value < situation.freshness }
     if situation.raft.state == .leader { return call(situation, at: now, into: &effects) }
-    // A leader of version 0.3 never polls, so its silence is no outage.
-    if let leader = situation.raft.leader, situation.older.contains(leader) { unwritable = .zero }
     guard unwritable >= situation.freshness else { return }
     effects.append(.send(.ask, to: situation.raft.configuration.voters.filter(situation.live.contains)))
   }
@@ -154,11 +150,10 @@ public struct HealthPoll: Sendable {
     where !result.refusals.contains(where: { $0.node == copy.node && $0.host == copy.host }) {
       result.refusals.append(copy)
     }
-    let members = situation.live.filter { !situation.older.contains($0) }
     // A leader that has committed nothing cannot report the age of its last commit, as it may have just started.
-    guard let age else { return effects.append(.send(.ask, to: members)) }
+    guard let age else { return effects.append(.send(.ask, to: situation.live)) }
     hear(result, aged: age, from: local, situation, at: now)
-    effects.append(.send(.call(result, age: age), to: members))
+    effects.append(.send(.call(result, age: age), to: situation.live))
     // A leader with a stalled disk hands over. Heartbeats need no disk, so nobody would replace it before the next change hangs.
     if case .stalled? = situation.report.fault,
       let voter = situation.raft.configuration.voters.first(where: { result[$0]?.isFit == true && answers[$0] != nil })

@@ -66,7 +66,7 @@ struct PollResponses: Sendable {
     -> [MemberHealth]
   {
     let local = situation.raft.local
-    let names = situation.live.filter { !situation.older.contains($0) } + [local]
+    let names = situation.live + [local]
     entries = Dictionary(names.map { ($0, entries[$0] ?? Entry(heardAt: now)) }) { first, _ in first }
     note(situation.report, of: local, situation, at: now)
     for name in names {

@@ -59,24 +59,6 @@ public struct NodeInspection: Sendable {
     }
   }
 
-  /// Detects the version by querying `healthFailures`, which was added in 0.3.0. Remove this with `VersionGate`.
-  public static func version(of other: NodeName, using system: SocketActorSystem) async -> PeerVersion {
-    do {
-      let bytes = try await RemoteCall.with(timeout: timeout) {
-        try await DiagnosisActor.on(other, using: system).inspect(Subject.healthFailures.rawValue, [])
-      }
-      let reply = try? JSONDecoder().decode(Reply<[String: String]>.self, from: Data(bytes))
-      return reply?.failure?.code == .notFound ? .tooOld : .supported
-    } catch {
-      switch (error as? MeshError)?.code {
-      case .unknownTarget: return .tooOld
-      // This node is not in the peer's Raft log, so the peer accepts no entries from it. Retries would fill its audit log.
-      case .unauthorized: return .supported
-      default: return .unanswered
-      }
-    }
-  }
-
   func probe(_ request: GatewayProbeRequest, on other: NodeName) async throws -> GatewayProbeResult {
     try await ask(other, .probe, Array(JSONEncoder().encode(request)), within: GatewayProbe.time)
   }

@@ -70,8 +70,7 @@ struct ClusterStatus {
 
   private func version(of node: NodeName, _ view: ClusterView) -> String? {
     guard case .node(let entry)? = view.registry.entry(.node(node))?.content, view.refusal(of: node) == nil else { return nil }
-    // Nodes report their version since 0.4.0. Remove the default when support for 0.3 ends.
-    return entry.programVersion ?? (view.member(node)?.state.isLive == true ? "0.3.0 or earlier" : nil)
+    return entry.programVersion
   }
 
   /// The nodes of the cluster file and of the Raft log that are not among the members.
