@@ -104,7 +104,7 @@ extension ProcessTests {
       try cluster.initialize()
       let node = try NodeName("n1")
       let state = ControlState().restored(on: node) { $1 }
-      #expect(state.identity == nil && state.snapshot().first == 3, "the format that the version before wrote")
+      #expect(state.identity == nil)
       try createDirectories(cluster.dataDirectory("n1"))
       try OfflineRecovery.begin(state, directory: cluster.dataDirectory("n1"), cluster: "proof", node: node)
       try cluster.startAll()

@@ -18,7 +18,6 @@ struct LargeClusterTests {
     #expect(try bench(nodes: 512).state.roomForAuthorities == nil)
     var bench = try bench(nodes: 1_024)
     #expect(try bench.apply(add("more")) == .limit(.trustAnchors))
-    #expect(bench.state.snapshot().first == 3)
     let raise = try #require(bench.state.roomForAuthorities)
     _ = try bench.apply(.changeSettings(raise))
     #expect(try bench.apply(add("more")) == .applied(revision: .zero))

@@ -62,9 +62,8 @@ import Testing
     #expect(state.version(of: key) == LogIndex(1))
   }
 
-  @Test mutating func `snapshots keep their format until there is a record, and backups keep records`() throws {
+  @Test mutating func `snapshots and backups keep records`() throws {
     try write(object: 1)
-    #expect(state.snapshot().first == 3)
     try write(record: 1)
     try write(record: 2)
     #expect(try ControlState(restoring: state.snapshot()) == state)

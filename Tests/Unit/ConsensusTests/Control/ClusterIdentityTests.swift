@@ -45,15 +45,12 @@ struct ClusterIdentityTests {
     #expect(try bench.apply(.changeSecret(long)) == .limit(.fieldBytes))
   }
 
-  /// Nodes of the version before read snapshots up to format 3, and know no identity.
-  @Test func `a state without identity is written so that the version before can read it`() throws {
+  @Test func `a state survives a snapshot with and without an identity`() throws {
     var bench = ControlBench()
     try bench.assignRoles()
-    #expect(bench.state.snapshot().first == 3)
     #expect(try ControlState(restoring: bench.state.snapshot()) == bench.state)
     _ = try bench.apply(.identify(identity(1)))
     _ = try bench.apply(change(1, 2))
-    #expect(bench.state.snapshot().first == 4)
     #expect(try ControlState(restoring: bench.state.snapshot()) == bench.state)
   }
 

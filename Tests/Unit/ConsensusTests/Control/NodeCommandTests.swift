@@ -129,7 +129,7 @@ struct NodeCommandTests {
     #expect(bench.state.roles == before.roles && bench.state.trust == before.trust && bench.state.objects.isEmpty)
   }
 
-  @Test func `everything about nodes survives a snapshot, and an older snapshot is still read`() throws {
+  @Test func `everything about nodes survives a snapshot`() throws {
     var bench = ControlBench()
     try bench.assignRoles()
     _ = try bench.apply(.createToken(token(7, uses: 5)))
@@ -138,12 +138,6 @@ struct NodeCommandTests {
     _ = try bench.apply(.addGossipKey(GossipKey(id: 2, bytes: [UInt8](repeating: 2, count: 32))))
     _ = try bench.apply(.transferRole(.discovery, to: name("n4")))
     #expect(try ControlState(restoring: bench.state.snapshot()) == bench.state)
-    // Version 1 ended before the configuration and the counts of tokens, keys, desired states, preferences and revisions.
-    var plain = ControlBench()
-    try plain.assignRoles()
-    var bytes = Array(plain.state.snapshot().dropLast(Digest.byteCount + 7))
-    bytes[0] = 1
-    #expect(try ControlState(restoring: bytes + Digest(of: bytes).bytes) == plain.state)
   }
 }
 

@@ -8,8 +8,7 @@ extension ControlState {
 
   public func snapshot() -> [UInt8] {
     var writer = ByteWriter(reserving: objectBytes + 4096)
-    let version: UInt8 = oldestSufficientVersion
-    writer.uint8(version)
+    writer.uint8(Self.version)
     applied.encode(to: &writer)
     writer.varint(revision.number)
     writer.raw(history.bytes)
@@ -25,25 +24,14 @@ extension ControlState {
     outcomes.encode(to: &writer)
     encodeMembership(to: &writer)
     revisions.encode(to: &writer)
-    if version >= 5 {
-      auxiliary.encode(to: &writer)
-      writer.bool(identity != nil)
-    }
+    auxiliary.encode(to: &writer)
+    writer.bool(identity != nil)
     identity?.encode(to: &writer)
-    if version >= 6 { settings.encode(to: &writer) }
-    if version >= 7 { rights.encode(to: &writer) }
+    settings.encode(to: &writer)
+    rights.encode(to: &writer)
     let digest = Digest(of: writer.bytes)
     writer.raw(digest.bytes)
     return writer.bytes
-  }
-
-  /// The oldest format that holds the state, so that a failed upgrade can go back to the previous program.
-  private var oldestSufficientVersion: UInt8 {
-    if settings[.forgetDeadNodesSeconds] != nil || settings[.authorities] != nil { return 8 }
-    if rights != Rights() { return 7 }
-    if !settings.isEmpty { return 6 }
-    if auxiliary.revision != .zero { return 5 }
-    return identity != nil ? 4 : 3
   }
 
   /// Restores what `snapshot()` wrote.

@@ -105,7 +105,7 @@ extension ControlState {
     if rights.demandsSignatures { tokens.removeAll { terms[$0.id] == nil } }
   }
 
-  /// Records a removed node's name, unless the cluster does not use `Rights` and so keeps the older snapshot format.
+  /// Records a removed node's name, if the cluster demands signatures.
   mutating func rememberForgotten(_ name: NodeName) {
     guard rights.demandsSignatures else { return }
     if rights.isWorker(name) { rights.workers[name] = WorkerGrant([]) }
