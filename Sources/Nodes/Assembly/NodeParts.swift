@@ -62,9 +62,12 @@ struct NodeParts {
       try Departed.check(storage, node.name, options)
       try Self.markOwner(of: directory, as: file.ownerMark(of: node))
       remembered = try storage.controlState()
+      // The CA's lifetime is read only here, so an edit of the file must count before it has reached the Raft log.
+      let decided: ClusterSettings = remembered?.settings ?? ClusterSettings()
+      let edits = decided.change(toward: file.settings, last: SettingsProposer.lastFileSettings(in: storage))
       authority = try NodeCA(
         directory: pki, trustDomain: file.trustDomain, node: node.name, now: clock.seconds,
-        lifetime: remembered?.settings.lifetime(.authoritySeconds) ?? file.certificates.authority,
+        lifetime: decided.changed(by: edits).lifetime(.authoritySeconds) ?? file.certificates.authority,
         logged: remembered?.trust.anchors(of: node.name).compactMap(\.parsed) ?? [])
       operatorRoots = OperatorRoots(in: pki).certificates
       trust = try (remembered ?? ControlState()).trustBundle(

@@ -13,10 +13,14 @@ struct SettingsProposer: NodeComponent {
   let log: NodeLog
   var startPhase: StartPhase { .established }
 
-  func run() async {
+  /// The file's settings as an earlier start has remembered them; nil at the first start.
+  static func lastFileSettings(in storage: NodeStorage) -> ClusterSettings? {
     var reader = ByteReader((try? storage.value(StoredFact.fileSettings)) ?? [])
-    // The file's settings as an earlier start has remembered them; nil at the first start.
-    let last = try? ClusterSettings(from: &reader)
+    return try? ClusterSettings(from: &reader)
+  }
+
+  func run() async {
+    let last = Self.lastFileSettings(in: storage)
     if last == nil { rememberFile() }
     await Reconciler().run {
       guard await decide(since: last) else { return .poll(.seconds(1)) }
@@ -31,19 +35,12 @@ struct SettingsProposer: NodeComponent {
     guard view.raft.leader != nil, view.isTrusted(cluster.local.name) else { return false }
     let change = view.control.settings.change(toward: file.settings, last: last)
     if change.isEmpty || cluster.isWorker { return true }
-    guard isNeeded(view) else { return false }
     switch try? await cluster.propose(.changeSettings(change)) {
     case .applied?: log.info("the cluster now uses these settings from \(file.path): \(change.words)")
     case .unchanged?: break
     default: return false
     }
     return true
-  }
-
-  /// Whether the settings must go into the Raft log. Nodes that share one cluster file need no entry, and so can still be downgraded.
-  private func isNeeded(_ view: ClusterView) -> Bool {
-    let listed = Set(file.nodes.map(\.name))
-    return file.hasJoined || !view.control.settings.isEmpty || view.control.trust.anchors.contains { !listed.contains($0.node) }
   }
 
   private func rememberFile() {

@@ -108,6 +108,17 @@ extension ProcessTests {
       #expect(try cluster.authorities(at: "n1") == 2)
     }
 
+    @Test func settingsOfASharedFileAreStoredAndFollowItsEdits() throws {
+      let cluster = try TestCluster(nodes: 1, settings: #""certificates": { "nodeSeconds": 7200 },"#)
+      try cluster.initialize()
+      try cluster.startAll()
+      try eventually("the log to have the settings") { cluster.log("n1").contains("nodeSeconds 7200") }
+      try cluster.end("n1", with: SIGTERM)
+      try write(text(of: cluster.clusterFile).replacing(#""nodeSeconds": 7200"#, with: ""), to: cluster.clusterFile)
+      try cluster.restart("n1")
+      try eventually("the log to have the default again") { cluster.log("n1").contains("nodeSeconds 86400") }
+    }
+
     @Test func settingsOfOneFileHoldOnNodesThatCameWithAToken() throws {
       let cluster = try TestCluster.grown(settings: #""certificates": { "nodeSeconds": 7200, "authoritySeconds": 720000 },"#)
       func life(_ file: String, of node: String) throws -> Int64 {
