@@ -7,7 +7,7 @@ import Transport
 
 /// Obtains the cluster's present join secret: after a join by token, after a rotation, or when the node was away during one.
 ///
-/// Members of earlier versions give a node that joined with a token only the key of the Secrets.
+/// If no member has the join secret any more, a node that joined with a token gets only the key of the Secrets.
 struct JoinSecretSynchronizer: NodeComponent {
   let cluster: ClusterRuntime
   let system: SocketActorSystem

@@ -53,7 +53,6 @@ struct Reachability: NodeComponent {
   private func tellUnreachedNodes() async {
     let nodes = peers.outages(at: EventLoop.monotonicNow())
     guard !nodes.isEmpty else { return }
-    // A node of an earlier version does not know the call.
     _ = await askAll(Array(nodes.shuffled().prefix(MembershipLimits.witnessesMax))) { node in
       try? await RemoteCall.with(timeout: .seconds(1)) { try await ReachabilityActor.on(node, using: system).doubt() }
     }

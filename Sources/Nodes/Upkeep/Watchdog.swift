@@ -43,7 +43,7 @@ final class Watchdog: Sendable {
     }
   }
 
-  /// Turns the watchdog off for a reload. The new process turns it on again, unless it is a version that sends no reports.
+  /// Turns the watchdog off for a reload. The new process turns it on again.
   func release() {
     queue.sync {
       state.withLock { $0.isReleased = true }

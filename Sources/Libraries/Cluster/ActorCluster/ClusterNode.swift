@@ -16,7 +16,7 @@ public actor ClusterNode {
     public let name: String
     public let address: String
     public let state: State
-    /// Differs after each start of the node, even if nobody saw it die. Zero for a node with the library of 0.5.0.
+    /// Differs after each start of the node, even if nobody saw it die.
     public let life: UInt64
   }
 

@@ -13,7 +13,7 @@ public enum LinkRefusal {
     guard case .refused(let code, let byPeer, let node, let address, var text) = event else { return event }
     let command = "mesh-node token create"
     let options = "--worker --allow NAMESPACE"
-    // All reasons for declining a node share one wire code, because version 0.3.0 cannot decode new codes.
+    // All reasons for declining a node share one wire code, so only the text tells them apart.
     let isDeclinedForSecret: Bool = code == .declined && text.contains("copy the join secret")
     let lacksSecret: Bool = [.joinSecretMissing, .joinSecretMismatch].contains(code) || isDeclinedForSecret
     if byPeer, isWorker, lacksSecret {

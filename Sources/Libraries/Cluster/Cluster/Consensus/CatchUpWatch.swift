@@ -4,7 +4,7 @@ import Primitives
 /// Detects from large Raft messages that the leader is bringing this node up to date, so that the node need not pull entries too.
 struct CatchUpWatch {
   /// By how many the useless messages must outnumber the useful ones for this node to pull after all. Each broken link or new
-  /// leader repeats one or two, but a leader of 0.5.0 fills a slow link with copies, and may never finish.
+  /// leader repeats one or two, but a leader that fills a slow link with copies may never finish.
   private static let repeatsMax: Int = 3
 
   private var until: Instant = .zero

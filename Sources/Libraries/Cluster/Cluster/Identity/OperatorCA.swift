@@ -13,7 +13,7 @@ public struct OperatorCA: Sendable {
     case chain = "cert-chain.pem"
   }
 
-  /// Nodes of 0.5 refuse a peer that shows a larger certificate, and a hello has room for two of this size.
+  /// A hello has room for two of this size.
   private static let exchangedBytesMax: Int = 4096
 
   /// Identifies this CA in the nodes' registry entries. It is never 0.

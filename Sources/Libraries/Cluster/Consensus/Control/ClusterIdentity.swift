@@ -47,8 +47,8 @@ public struct SecretChange: Hashable, Sendable {
 }
 
 extension ControlState {
-  /// The newest command and snapshot format that this build understands. Version 2 added the cluster identity, 3 auxiliary
-  /// records, 4 settings, 5 rights, 6 `MeshRecords` and 7 sites. A command is proposed only if every node can apply it.
+  /// The newest format of commands that this build understands. A node stops applying the log at an unknown command, and
+  /// nothing compares the nodes' versions yet. So the next new command needs a check that every node can apply it.
   public static let commandVersion: UInt16 = 7
 
   /// Quorum recovery saves `pendingID` under this key before it removes the former voters' CAs, from which the id derives.

@@ -18,7 +18,7 @@ public enum ControlLimits {
   public static let outcomesMax = 1024
   /// Certificates in the trust bundle. Nodes that were installed together renew theirs together, and then have two each.
   public static let trustAnchorsMax = 4096
-  /// The initial limit until the log raises it. Older versions refuse more, and all nodes must apply entries identically.
+  /// The initial limit until the log raises it. Stored logs were applied under it, and must give the same state again.
   static let firstTrustAnchorsMax: Int = 1024
   /// The count at which the limit is raised, because renewing every CA would then reach the initial limit.
   static let trustAnchorsBeforeRaise: Int = firstTrustAnchorsMax / 2

@@ -62,7 +62,7 @@ public struct ControlState: Sendable, Equatable {
     switch entry.payload {
     case .command(let bytes):
       do { result = perform(try ControlCommand(decoding: bytes), at: entry.position) } catch {
-        // Leaders before 0.5.0 could commit oversized commands. No version can decode those, so all nodes reject them alike.
+        // A stored log may hold oversized commands. No version can decode those, so all nodes reject them alike.
         guard error == .tooLong else { throw .undecodable(entry.position, error) }
         result = AppliedEntry(position: entry.position, outcome: .limit(.fieldBytes), touched: [])
       }

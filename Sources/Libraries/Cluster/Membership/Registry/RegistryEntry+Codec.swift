@@ -123,7 +123,7 @@ extension NodeRegistryEntry {
       certificates: certificates, meshPort: meshPort, protocols: protocols, revisionServed: revision,
       trustBundleVersion: try reader.varint())
     floor = try EntryVersion(from: &reader)
-    // Each of the following groups of fields came with a newer version, so an older node's entry may end before any of them.
+    // A stored entry may end before any of the following groups of fields.
     guard !reader.isAtEnd else { return }
     commandVersion = try reader.uint16()
     secretCheck = Array(try reader.lengthPrefixed(max: MembershipLimits.secretCheckBytesMax))

@@ -110,14 +110,14 @@ public struct NodeRegistryEntry: Hashable, Sendable {
   public var revisionServed: UInt64
   /// Version of the trust bundle the node trusts.
   public var trustBundleVersion: UInt64
-  /// The newest Raft command format that the node can apply. It is 1 for versions that do not report it.
+  /// The newest Raft command format that the node can apply. It is 1 if the entry ends before it.
   public var commandVersion: UInt16 = 1
   /// The fingerprint of the node's join secret, or empty while it has none.
   public var secretCheck: [UInt8] = []
   public var authorities = AuthorityUse()
   /// Members that were asked to connect to the node's mesh port, and could not.
   public var unreachableFrom: [NodeName] = []
-  /// The node's software version. Nil for nodes of version 0.3.0.
+  /// The node's software version. Nil if the entry ends before it.
   public var programVersion: String?
   /// The owner's entries below this version are invalid. The registry sets it when publishing.
   public internal(set) var floor: EntryVersion = .zero

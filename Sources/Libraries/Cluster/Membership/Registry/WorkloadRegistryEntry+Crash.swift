@@ -3,7 +3,7 @@ extension WorkloadRegistryEntry {
 
   public var hasCrashed: Bool { health == .leaving && labels == [Self.crashLabel] }
 
-  /// The entry that remains after a workload crashes. Older versions see it as leaving, and selected by no service.
+  /// The entry that remains after a workload crashes. It counts as leaving, and no service selects it.
   public var crashed: WorkloadRegistryEntry {
     WorkloadRegistryEntry(
       name: name, namespace: namespace, service: service, serviceAccount: serviceAccount, labels: [Self.crashLabel],

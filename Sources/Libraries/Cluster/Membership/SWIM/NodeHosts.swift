@@ -22,7 +22,7 @@ public struct NodeHosts: Hashable, Sendable {
   }
 }
 
-/// Encodes the second address as tag, length and value in a member's metadata, which older versions forward unchanged.
+/// Encodes the second address as tag, length and value in a member's metadata.
 extension NodeHosts {
   private static let secondAddressTag: UInt8 = 1
 
