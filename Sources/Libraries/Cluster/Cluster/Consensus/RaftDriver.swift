@@ -199,13 +199,8 @@ final class RaftDriver: TimerHandler, TurnHandler {
     guard effects.count - nextEffect < ClusterLimits.effectsWaitingMax, let message = try? RaftMessage(decoding: bytes) else {
       return
     }
-    guard bytes.count >= ClusterLimits.catchUpMessageBytes else { return feed(.received(message, from: peer)) }
-    // A large message shows that this node is catching up. If it adds to neither the log nor a snapshot, it was a repeat.
-    let progressBefore = (raft.status.last, raft.arrivedSnapshotBytes)
-    let now = EventLoop.monotonicNow()
-    catchUp.noteLargeMessage(in: message.term, at: now)
+    if bytes.count >= ClusterLimits.catchUpMessageBytes { catchUp.noteLargeMessage(at: EventLoop.monotonicNow()) }
     feed(.received(message, from: peer))
-    catchUp.noteOutcome(isRepeat: (raft.status.last, raft.arrivedSnapshotBytes) == progressBefore)
   }
 
   /// Whether the leader is bringing this node up to date through Raft. If the disk hangs, the leader soon stops sending.

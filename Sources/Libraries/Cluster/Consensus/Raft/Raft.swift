@@ -32,7 +32,6 @@ public struct Raft: Sendable, Equatable {
   /// The partly received snapshot. It outlasts a change of role, because a slow link also delays the heartbeats that keep this
   /// server a follower.
   var arrivingSnapshot: ArrivingSnapshot?
-  public var arrivedSnapshotBytes: Int { arrivingSnapshot?.state.count ?? 0 }
   /// Changes since the last `persist` effect; empty between calls of `handle`.
   var pending = Persistence()
 
