@@ -7,13 +7,13 @@ import Primitives
 
 /// Takes this host out of service, the applications before their node, and brings it back in the opposite order.
 struct Maintenance {
-  /// Version 0.3.0 and its Ansible role know only the second path, and maintenance may span an upgrade.
-  private static let recordPaths: [String] = [InstalledNode.maintenanceFile, "/run/mesh-maintenance"]
+  /// 0.6.0 also records maintenance here. If that file stayed, a host that goes back to 0.6.0 would seem to be in maintenance.
+  private static let copyOfRecord: String = "/run/mesh-maintenance"
 
   let client: AdminClient
   let timeout: Duration
 
-  static var hasBegun: Bool { recordPaths.contains(where: fileExists) }
+  static var hasBegun: Bool { fileExists(InstalledNode.maintenanceFile) }
 
   static var startCommand: String {
     if hasBegun { return "sudo mesh-node node maintenance end" }
@@ -22,7 +22,7 @@ struct Maintenance {
 
   /// The units that ran when the maintenance began.
   private var recorded: [AttachedUnit] {
-    Set(Self.recordPaths.flatMap { HostFile.lines($0) ?? [] }).sorted().compactMap { try? AttachedUnit(String($0)) }
+    (HostFile.lines(InstalledNode.maintenanceFile) ?? []).compactMap { try? AttachedUnit(String($0)) }
   }
 
   func begin(isForced: Bool) throws -> String {
@@ -31,7 +31,7 @@ struct Maintenance {
       throw CommandFailure("\(obstacle); nothing was stopped. To go on all the same, add --force")
     }
     let units = Set(recorded.map(\.unit) + running.map(\.unit)).sorted()
-    for path in Self.recordPaths { try UnitFile.write(units.map { "\($0)\n" }.joined(), to: path) }
+    try UnitFile.write(units.map { "\($0)\n" }.joined(), to: InstalledNode.maintenanceFile)
     try MaintenanceHold.place()
     if !running.isEmpty {
       Terminal.errorLine("stopping \(running.map(\.unit).joined(separator: ", ")) …")
@@ -59,7 +59,7 @@ struct Maintenance {
     for unit in units where !attached.contains(where: { $0.unit == unit }) { try? Systemctl.run("start", "--no-block", unit) }
     if !attached.isEmpty { try Systemctl.run(["start", "--no-block"] + attached.map(\.unit)) }
     try await wait(until: deadline) { try lack(among: attached) }
-    for path in Self.recordPaths where unlink(path) != 0 && errno != ENOENT {
+    for path in [Self.copyOfRecord, InstalledNode.maintenanceFile] where unlink(path) != 0 && errno != ENOENT {
       throw CommandFailure("cannot remove \(path): \(errorText(errno))")
     }
     return hadBegun

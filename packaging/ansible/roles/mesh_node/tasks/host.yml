@@ -34,15 +34,13 @@
 
 - name: Look whether the host is in maintenance
   ansible.builtin.stat:
-    path: "{{ item }}"
-  # Version 0.3.0 writes only the second.
-  loop: [/etc/mesh/maintenance, /run/mesh-maintenance]
+    path: /etc/mesh/maintenance
   register: mesh_node_maintenance
 
 - name: Say that the node stays stopped
   ansible.builtin.debug:
     msg: "{{ inventory_hostname }} is in maintenance, so its node is not started and nothing is attached."
-  when: mesh_node_maintenance.results | map(attribute='stat.exists') is any
+  when: mesh_node_maintenance.stat.exists
 
 - name: Bootstrap or join
   ansible.builtin.include_tasks: membership.yml
@@ -50,7 +48,7 @@
 
 - name: Wait for the node, and attach applications
   when:
-    - mesh_node_maintenance.results | map(attribute='stat.exists') is not any
+    - not mesh_node_maintenance.stat.exists
     - mesh_node_file.stat.exists or not ansible_check_mode
   block:
     - name: Wait for the node
