@@ -100,9 +100,8 @@ struct BookinfoOnRunningNodes {
 
   /// Creates the missing objects. Undoes that if the gateway cannot open the port, which would make it unready for all hosts.
   private func configure(_ objects: [MeshObject], _ gateway: DemoGateway, on port: UInt16, _ client: AdminClient) throws {
-    let stored = Set(
-      try client.objects("namespace=default&form=row").map { [$0.objectKind?.rawValue, DemoGateway.presentName($0.name)] })
-    let missing = objects.filter { !stored.contains([$0.key.kind.rawValue, DemoGateway.presentName($0.key.name)]) }
+    let stored = Set(try client.objects("namespace=default&form=row").map { [$0.objectKind?.rawValue, $0.name] })
+    let missing = objects.filter { !stored.contains([$0.key.kind.rawValue, $0.key.name]) }
     let sources = missing.map { DemoGateway.source(of: $0, port: port) }
     let created = sources.isEmpty ? nil : try client.apply(sources)
     // Unless the report of the new objects lists unopened ports, move an existing Gateway to the port, and look at that report.

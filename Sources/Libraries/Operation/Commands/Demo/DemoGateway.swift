@@ -5,8 +5,6 @@ import Primitives
 /// Reads and changes the port of Bookinfo's Gateway.
 struct DemoGateway {
   static let name: String = "bookinfo-gateway"
-  /// Clusters and folders in which an earlier version has run the demo still have the former names.
-  private static let renamed: [String: String] = ["bookstore-entrance": name, "bookstore-front": "bookinfo"]
   static let standardPort: UInt16 = 8080
   /// These limits exceed any object that a node stores.
   private static let limits = JSONValue.Limits(bytes: 16 << 20, depth: 128, values: 1 << 20)
@@ -23,7 +21,7 @@ struct DemoGateway {
     var stored: JSONValue?
     for object in try client.objects("kind=\(queryEscaped(kinds))&form=json") {
       let document = try JSONValue(parsing: Array(object.json.utf8), limits: Self.limits)
-      if object.objectKind == .gateway, object.namespace == "default", Self.presentName(object.name) == Self.name {
+      if object.objectKind == .gateway, object.namespace == "default", object.name == Self.name {
         stored = document
       } else {
         for port in Self.ports(of: document) { others[port] = "\(object.namespace)/\(object.name)" }
@@ -31,8 +29,6 @@ struct DemoGateway {
     }
     self.stored = stored
   }
-
-  static func presentName(_ name: String) -> String { renamed[name] ?? name }
 
   var port: UInt16? { stored.flatMap { Self.ports(of: $0).first } }
 
@@ -53,7 +49,7 @@ struct DemoGateway {
   }
 
   private static func document(of object: MeshObject) -> JSONValue? {
-    object.key.kind == .gateway && presentName(object.key.name) == name
+    object.key.kind == .gateway && object.key.name == name
       ? try? JSONValue(parsing: object.canonical, limits: limits) : nil
   }
 

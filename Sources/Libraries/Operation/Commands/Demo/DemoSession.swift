@@ -163,7 +163,7 @@ final class DemoSession {
       let edited = try client.apply(ConfigSources.read([folder]), isDryRun: true).changes.contains { change in
         // If the demo has moved the Gateway to another port, it differs from its file without any edit.
         let isMovedGateway =
-          DemoGateway.presentName(change.name) == DemoGateway.name && demo.plan.gatewayPort != demo.plan.writtenPort
+          change.name == DemoGateway.name && demo.plan.gatewayPort != demo.plan.writtenPort
         return [.created, .configured].contains(change.knownAction) && !isMovedGateway
       }
       return edited ? "\(folder) differs from the configuration in force; to use the files, run: \(command)" : nil
