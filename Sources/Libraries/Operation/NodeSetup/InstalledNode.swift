@@ -11,12 +11,11 @@ public enum InstalledNode {
   /// Carries the token from `mesh-node join` to the service.
   public static let tokenFile = "/run/mesh-join-token"
 
-  /// The installed cluster file's settings. `accessLog` is explicit, since after a downgrade the default would log each request.
+  /// The installed cluster file's settings.
   public static let settings = """
       "dataDirectory": "\(stateDirectory)/{node}",
       "joinSecretFile": "\(stateDirectory)/join-secret",
       "adminGroup": "\(user)",
-      "accessLog": "off",
 
     """
 }

@@ -1,5 +1,6 @@
 import Consensus
 import Membership
+import Networking
 import Primitives
 import Testing
 
@@ -108,10 +109,18 @@ struct JoinTokenTextTests {
     return common
   }
 
-  @Test func `a token tells what all nodes have in common, and is no longer where that is as everywhere`() throws {
+  @Test func `a token tells what all nodes have in common`() throws {
     let told = try JoinTokenText(parsing: token(Self.other).text)
     #expect(told.common == Self.other)
-    #expect(try token().text.utf8.count < told.text.utf8.count)
+  }
+
+  /// The last sections take 15 bytes for the common settings, one for the contact's second host, and one for the lifetimes.
+  @Test(arguments: [1, 2, 17]) func `a stored token without its last sections is read`(missingBytes: Int) throws {
+    let token = try token()
+    let digits = Array(token.text.dropFirst("mesh1-".count))
+    let whole = stride(from: 0, to: digits.count, by: 2).compactMap { UInt8(String(digits[$0...$0 + 1]), radix: 16) }
+    let bytes = Array(whole.dropLast(4 + missingBytes))
+    #expect(try JoinTokenText(parsing: "mesh1-" + hexString(bytes + SHA256.hash(bytes).prefix(4))) == token)
   }
 
   @Test(arguments: [JoinTokenText.Common(), other])

@@ -99,18 +99,10 @@ public struct JoinTokenText: Hashable, Sendable {
       writer.string(contact.address.host)
       writer.uint16(contact.address.port)
     }
-    let isDualStack = contacts.contains { $0.hosts.second != nil }
-    // Four optional sections follow: the common settings, the contacts' second hosts, the lifetimes and the cluster's key. The
-    // token ends after the last section that is needed, so that older versions can read it.
-    let writesLifetimes = !common.lifetimes.isEmpty || clusterKey != nil
-    let writesSecondHosts = isDualStack || writesLifetimes
-    let writesCommon = common != Common() || writesSecondHosts
-    if writesCommon {
-      writer.string(common.domain)
-      writer.bool(common.isolatesTenants)
-    }
-    for contact in contacts where writesSecondHosts { writer.string(contact.hosts.second ?? "") }
-    if writesLifetimes { common.lifetimes.encode(to: &writer) }
+    writer.string(common.domain)
+    writer.bool(common.isolatesTenants)
+    for contact in contacts { writer.string(contact.hosts.second ?? "") }
+    common.lifetimes.encode(to: &writer)
     if let clusterKey { writer.lengthPrefixed(clusterKey.der) }
     let check = SHA256.hash(writer.bytes).prefix(4)
     return Self.prefix + hexString(writer.bytes + check)
@@ -153,6 +145,7 @@ public struct JoinTokenText: Hashable, Sendable {
       guard IPAddress(host) != nil else { throw ByteError.malformed }
       contacts.append(Seed(name: name, address: NodeAddress(host: host, port: try reader.uint16())))
     }
+    // A stored token may end before any of the following sections. Only a signed token has the last.
     var common = Common()
     if !reader.isAtEnd {
       common.domain = try reader.string(max: 253)
