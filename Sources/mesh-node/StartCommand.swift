@@ -40,16 +40,13 @@ enum StartCommand {
     if let conflict = NodeOptions(arguments).conflict(with: node, in: file) { Terminal.warn(conflict) }
     let cores = UInt64(max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN))))
     let drain = try arguments.duration("drain")
-    let threadsOption = arguments.value("threads") == nil ? "workers" : "threads"
     var options = StartOptions(
-      workers: Int(try arguments.number(threadsOption, in: 1...256) ?? cores),
+      workers: Int(try arguments.number("threads", in: 1...256) ?? cores),
       drain: drain, logFile: arguments.value("log"),
       token: joining?.token, rejoins: arguments.flag("rejoin"))
     if guest != nil { options.siteToken = token }
     // Omit the join options from the reload command, since they apply to one start only.
-    var lasting = ["drain", "log"].compactMap { name in arguments.value(name).map { "--\(name)=\($0)" } }
-    // A reload may start an earlier version, which does not know --threads.
-    if let threads = arguments.value(threadsOption) { lasting.append("--workers=\(threads)") }
+    let lasting = ["drain", "log", "threads"].compactMap { name in arguments.value(name).map { "--\(name)=\($0)" } }
     options.reloadCommand = [ProgramArguments.all[0], "start", "--config", file.path, "--node", node.name.string] + lasting
     if predecessor == nil, let user = file.userInsteadOfRoot(of: node, logFile: options.logFile) {
       try user.startNode(options.reloadCommand.dropFirst() + (options.rejoins ? ["--rejoin"] : []), token: token)

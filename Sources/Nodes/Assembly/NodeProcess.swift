@@ -66,7 +66,7 @@ public enum NodeProcess {
   /// Sends a report to the node's admin socket, and waits for the reply for at most that long.
   public typealias AskSuccessor = @Sendable (ReplacedReport, _ timeout: Duration) async throws -> ReplacedUpdate
 
-  /// Runs until a signal, `mesh-node leave` or `mesh-node reload`. A second signal ends it at once.
+  /// Runs until a signal, `mesh-node node leave` or `mesh-node node reload`. A second signal ends it at once.
   ///
   /// - Parameter signals: a descriptor that becomes readable when `pending` has something.
   public static func run(

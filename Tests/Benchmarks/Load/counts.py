@@ -62,7 +62,7 @@ class Counted:
             f"--callgrind-out-file={self.site.path('callgrind.%p')}"]
         self.mesh.program = stripped
         nodes = self.mesh.addresses
-        self.mesh.command("init", node=next(iter(nodes)))
+        self.mesh.command("cluster", "init", node=next(iter(nodes)))
         self.processes = [self.mesh.start_node(name) for name in nodes]
         self.mesh.program, self.mesh.prefix = plain, lambda node: []
 

@@ -172,7 +172,7 @@ def stat_fields(pid):
 
 class BenchMesh(Mesh):
     def __init__(self, program, site, first_host, nodes, workers=1, cores="0"):
-        super().__init__(program, nodes=nodes, start_options=("--workers", str(workers)))
+        super().__init__(program, nodes=nodes, start_options=("--threads", str(workers)))
         self.cores, self.network = cores, []
         shutil.rmtree(self.directory)
         self.directory = site.path(f"mesh-{first_host}")
@@ -266,7 +266,7 @@ class OursOnCores(Ours):
     def __init__(self, site, host, program, workers):
         super().__init__(site, host, program)
         self.name, self.workers = f"{workers} worker{'s'[:workers - 1]}", workers
-        self.mesh.start_options = ["--workers", str(workers)]
+        self.mesh.start_options = ["--threads", str(workers)]
         self.mesh.cores = f"0-{os.cpu_count() - 1}"
 
     def busy_seconds(self):

@@ -98,7 +98,7 @@ def main(program, seconds="1"):
     with Lab(program) as lab:
         lab.start()
         lab.n1.run("""sed -i '/"accessLog"/d; 1s/{/{ "accessLog": "off",/' /etc/mesh/cluster.json
-            echo START_OPTIONS=--workers=1 >/etc/default/mesh-node; systemctl stop mesh-node; systemctl start mesh-node""")
+            echo START_OPTIONS=--threads=1 >/etc/default/mesh-node; systemctl stop mesh-node; systemctl start mesh-node""")
         shell(f"taskset -apc 0 {node_pid(lab)}")
         pathlib.Path(f"{lab.directory}/nginx.conf").write_text(NGINX)
         lab.spawn(lab.n1.in_network(f"taskset -c 1 nginx -p {lab.directory} -c nginx.conf", user=0))

@@ -142,7 +142,7 @@ def growth(options, services):
         eventually(mesh.is_idle, "the node is idle", 300)
         for name, change in CHANGES.items():
             yield name, repeat(mesh, options.turns, lambda turn: mesh.change(*change(turn)))
-        for command in (["get", "vs", "-A"], ["export"]):
+        for command in (["get", "vs", "-A"], ["cluster", "export"]):
             yield " ".join(command), repeat(mesh, 3, lambda _: mesh.command(*command, timeout=300))
         if not options.quick:
             yield f"{LONG_RUN} changes, over a log snapshot", repeat(mesh, LONG_RUN, lambda n: mesh.change("apply", route(1, n + 1)))

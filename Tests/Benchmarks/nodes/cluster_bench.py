@@ -89,14 +89,14 @@ class MeshMembers:
         self.names, self.lines = list(self.mesh.addresses), NewLines()
 
     def prepare(self):
-        self.mesh.command("init")
+        self.mesh.command("cluster", "init")
 
     def start(self):
         for name in self.names:
             self.start_one(name)
 
     def start_one(self, name):
-        self.mesh.spawn(name, [self.mesh.program, "start", "--config", self.mesh.cluster_file, "--node", name, "--workers", "1"])
+        self.mesh.spawn(name, [self.mesh.program, "start", "--config", self.mesh.cluster_file, "--node", name, "--threads", "1"])
 
     def pid(self, name):
         return self.mesh.processes[name].pid

@@ -111,7 +111,7 @@ async def main(program, mesh_load, services="1000"):
     require("curl")
     services, answers = int(services), []
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
-    with Mesh(program, nodes=3, gateways=(), start_options=("--workers", "1"), accessLog="off") as mesh:
+    with Mesh(program, nodes=3, gateways=(), start_options=("--threads", "1"), accessLog="off") as mesh:
         mesh.spawn("origin", [pathlib.Path(mesh_load).resolve(), "origin", "--listen", f"0.0.0.0:{ORIGIN_PORT}"])
         mesh.start()
         print(f"registering {services:,} workloads", file=sys.stderr)

@@ -33,7 +33,7 @@ def microseconds(pid, proxy, options):
 
 def main(program, rounds="30"):
     require("curl", "nginx", "wrk")
-    with Mesh(program, nodes=1, gateways=(), start_options=["--workers", "1"], hardened=True, accessLog="off") as mesh:
+    with Mesh(program, nodes=1, gateways=(), start_options=["--threads", "1"], hardened=True, accessLog="off") as mesh:
         mesh.write_config("origin.yaml", SERVICE)
         mesh.start()
         pid = mesh.processes["n1"].pid

@@ -25,7 +25,7 @@ extension ProcessTests {
         let folder = "\(cluster.directory)/\(name)"
         guard mkdir(folder, 0o700) == 0 else { throw Unexpected("mkdir \(folder)") }
         let files = try AuthorityFiles(in: folder, name: name)
-        let used = try cluster.command(["ca", "use", folder], node: "n1")
+        let used = try cluster.command(["cert", "ca", "use", folder], node: "n1")
         #expect(used.status == 0 && used.output.contains("CN=Mesh"), "\(used)")
         #expect(try issuers(cluster).allSatisfy { $0.contains("O=\(name)") })
         try traffic[1].waitForSuccesses(20)
@@ -41,14 +41,14 @@ extension ProcessTests {
       try cluster.startAll()
       try cluster.waitUntilServed("/details/0", through: "n3")
 
-      let back = try cluster.command(["ca", "built-in"], node: "n2")
+      let back = try cluster.command(["cert", "ca", "built-in"], node: "n2")
       #expect(back.status == 0, "\(back)")
       #expect(try issuers(cluster).allSatisfy { $0.contains("O=cluster.local") })
       try eventually("the operator's root to be trusted no more") { try cluster.authorities(at: "n1") == 3 }
       try traffic[0].waitForSuccesses(20)
       #expect(traffic[0].stop().failures == [])
 
-      let wrong = try cluster.command(["ca", "use", cluster.directory], node: "n1")
+      let wrong = try cluster.command(["cert", "ca", "use", cluster.directory], node: "n1")
       #expect(wrong.status != 0 && wrong.errors.contains("has none of ca-cert.pem"))
     }
   }

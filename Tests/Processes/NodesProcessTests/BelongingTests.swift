@@ -14,7 +14,7 @@ extension ProcessTests {
       // n4 misses what follows. Both have written down whom they trust.
       for node in ["n4", "n3"] { try cluster.end(node, with: SIGTERM) }
       try eventually("n3 to be gone") { try cluster.state(of: "n3", at: "n1") == "left" }
-      let forgotten = try cluster.command(["forget", "n3"], node: "n1")
+      let forgotten = try cluster.command(["node", "forget", "n3"], node: "n1")
       #expect(forgotten.status == 0, "\(forgotten)")
 
       // Its disk on a host without the secret: all that speaks for it is a certificate that is still good.
@@ -53,7 +53,7 @@ extension ProcessTests {
 
       try cluster.end("n2", with: SIGTERM)
       try eventually("n2 to be gone") { try cluster.state(of: "n2", at: "n1") == "left" }
-      #expect(try cluster.command(["forget", "n2"]).status == 0)
+      #expect(try cluster.command(["node", "forget", "n2"]).status == 0)
       try cluster.start("n2", file: cluster.file(of: "n2"))
       try eventually("n2 to be told how it comes in") { cluster.log("n2").contains("mesh-node token create") }
       try cluster.end("n2")

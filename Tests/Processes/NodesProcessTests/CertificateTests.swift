@@ -34,7 +34,7 @@ extension ProcessTests {
         #expect(!cluster.log(node).contains("is dead"))
       }
       #expect(cluster.names.map { cluster.log($0).matches(of: /link to n\d ended/).count } == linkEnds)
-      let shown = try cluster.command(["certificates", "-o", "json"], node: "n2")
+      let shown = try cluster.command(["cert", "list", "-o", "json"], node: "n2")
       #expect(shown.status == 0 && shown.output.contains("spiffe://cluster.local/ns/default/sa/bookinfo-details"))
     }
 

@@ -57,7 +57,7 @@ extension ProcessTests {
       (["strat"], "there is no command 'strat'; did you mean 'start'?"),
       (["members", "--wach"], "'members' has no option --wach; did you mean --watch?"),
       (["members", "-o", "xml"], "-o is table, json, yaml or wide, not 'xml'"),
-      (["start", "--workers", "0"], "--workers is a number from 1 to 256, not '0'"),
+      (["start", "--workers", "0"], "--threads is a number from 1 to 256, not '0'"),
       (["apply"], "specify what to apply: -f FILE, -f FOLDER or -f -"),
       (["apply", "-f", "x.yaml", "--timeout", "soon"], "--timeout is a time such as 500ms, 30s, 2m, 1h or 7d, not 'soon'"),
       (["run", "--port", "80"], "specify the service: --service NAME"),
@@ -70,7 +70,7 @@ extension ProcessTests {
       (["status", "n2"], "'status' takes no argument 'n2'; specify a node with --node"),
       (["services", "shop"], "specify a node with --node, a namespace with -n"),
       (
-        ["config", "routes", "web"], "'config routes' takes no argument 'web'; filter with --fqdn HOST or --workload NAME"
+        ["config", "routes", "web"], "'config routes' takes no argument 'web'; filter with --workload, --fqdn or --port"
       ),
       (["apply", "a.yaml"], "specify files with -f: mesh-node apply -f a.yaml"),
       (["run", "--service", "a", "--port", "80", "./a"], "put the application's command after --: -- ./a"),
@@ -81,9 +81,10 @@ extension ProcessTests {
       (["restart"], "mesh-node node reload replaces a node's process"),
       (["upgrade"], "install the new package on one host after the other"),
       (["leader"], "mesh-node members shows the Raft leader"),
+      (["leave"], "there is no command 'leave'; did you mean 'node leave'?"),
       (["leav"], "there is no command 'leav'\n"),
       (["restor"], "there is no command 'restor'\n"),
-      (["drain", "-o", "xml"], "-o is table, json or yaml, not 'xml'"),
+      (["node", "drain", "-o", "xml"], "-o is table, json or yaml, not 'xml'"),
       (["start", "--threads", "0"], "--threads is a number from 1 to 256, not '0'"),
       (["token", "create", "--ttl", "99999999d"], "--ttl is at most 1000000h"),
       (

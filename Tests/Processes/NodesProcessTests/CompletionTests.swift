@@ -47,9 +47,8 @@ extension ProcessTests {
       "delete gateways": "words gateways gateways.gateway.networking.k8s.io",
       "token ": "words create list revoke",
       "token create ": "words",
-      "ca ": "words built-in use",
-      "ca use ": "files",
-      "ca built-in ": "words",
+      "cert ca use ": "files",
+      "cert ca built-in ": "words",
       "analyze a.yaml b.yaml ": "files",
       "apply -f ": "files",
       "status --config=": "files",
@@ -76,7 +75,7 @@ extension ProcessTests {
       "get --show-l\t--output=js\t": "get --show-labels --output=json",
       "apply -f rou\t": "apply -f routes.yaml",
       "status --config=rou\t": "status --config=routes.yaml",
-      "drain rou\t": "drain rou",
+      "node drain rou\t": "node drain rou",
     ]
 
     /// Types into an interactive shell on a terminal. Ctrl-A then puts `echo` before the completed line.

@@ -48,7 +48,7 @@ extension ProcessTests {
     @Test func rollbackMakesTheConfigurationWhatItWas() throws {
       let cluster = try single()
       let first = try apply(Self.rule("a", connections: 1), cluster)
-      let before = try output(["export"], cluster)
+      let before = try output(["cluster", "export"], cluster)
       let second = try apply(Self.rule("a", connections: 2) + Self.rule("b", connections: 1), cluster)
       #expect(second > first)
       #expect(try output(["delete", "dr", "a"], cluster).contains("deleted"))
@@ -62,7 +62,7 @@ extension ProcessTests {
       #expect(dry.contains("destinationrule/a created (dry run)") && dry.contains("destinationrule/b deleted (dry run)"))
       #expect(try cluster.status("n1").revision == last)
       #expect(try output(["rollback", "\(first)", "--wait"], cluster).contains("served by n1"))
-      #expect(try output(["export"], cluster) == before)
+      #expect(try output(["cluster", "export"], cluster) == before)
       // A rollback is a change like any other: it can be undone.
       _ = try output(["rollback", "\(second)"], cluster)
       #expect(try output(["get", "dr", "a", "-o", "yaml"], cluster).contains("maxConnections: 2"))
@@ -91,12 +91,12 @@ extension ProcessTests {
     @Test func whatIsExportedAppliesAgainWithoutAChange() throws {
       let cluster = try single()
       let revision = try apply(Self.rule("a", connections: 1) + Self.rule("b", connections: 1, namespace: "shop"), cluster)
-      let exported = try output(["export"], cluster)
+      let exported = try output(["cluster", "export"], cluster)
       let again = try cluster.command(["apply", "-f", "-"], input: exported)
       #expect(again.status == 0 && again.output.contains("destinationrule/b in shop unchanged"), "\(again)")
       #expect(!again.output.contains("configured") && !again.output.contains("created"), "\(again)")
       #expect(try cluster.status("n1").revision == revision)
-      #expect(try !output(["export", "-n", "shop"], cluster).contains("name: a\n"))
+      #expect(try !output(["cluster", "export", "-n", "shop"], cluster).contains("name: a\n"))
     }
 
     // MARK: Selecting and showing

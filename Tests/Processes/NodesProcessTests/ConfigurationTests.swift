@@ -64,7 +64,7 @@ extension ProcessTests {
       #expect(try cluster.command(["get", "se", "-o", "wide"]).output.contains("240.240."))
       // An address that comes later is a change of the object to who watches, though not of its version.
       try eventually("the watcher to be told of the address") { text(of: log).contains("240.240.") }
-      let again = try cluster.command(["apply", "-f", "-"], input: try cluster.command(["export"]).output)
+      let again = try cluster.command(["apply", "-f", "-"], input: try cluster.command(["cluster", "export"]).output)
       #expect(again.status == 0 && again.output.contains("serviceentry/outside unchanged"), "\(again)")
       #expect(try cluster.command(["delete", "se", "outside"]).status == 0)
     }
@@ -217,7 +217,7 @@ extension ProcessTests {
 
     private func circle(_ cluster: TestCluster) throws {
       let shown = try cluster.command(["get", "destinationrule", "from-a", "-o", "yaml"])
-      let exported = try cluster.command(["export"])
+      let exported = try cluster.command(["cluster", "export"])
       #expect(shown.status == 0 && exported.status == 0)
       #expect(try cluster.command(["delete", "destinationrule", "from-a", "--wait"]).status == 0)
       #expect(try cluster.command(["get", "dr", "from-a"]).status == 1)
@@ -228,7 +228,7 @@ extension ProcessTests {
       #expect(stale.status == 1 && stale.errors.contains("does not exist any more"), "\(stale)")
       let back = try cluster.command(["apply", "-f", "-"], input: exported.output)
       #expect(back.status == 0 && back.output.contains("destinationrule/from-a created"), "\(back)")
-      #expect(try cluster.command(["export"]).output == exported.output)
+      #expect(try cluster.command(["cluster", "export"]).output == exported.output)
       #expect(try cluster.command(["delete", "-f", "\(cluster.directory)/folder"]).status == 0)
       #expect(try !cluster.command(["get"]).output.contains("from-a"))
       // All that there is, as one change over itself.

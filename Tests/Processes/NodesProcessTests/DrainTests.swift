@@ -15,7 +15,7 @@ extension ProcessTests {
         try cluster.endpoints(of: "details", at: "n1").count { $0.health == "healthy" } == 2
           && cluster.endpoints(of: "ratings", at: "n1").contains { $0.health == "healthy" }
       }
-      let drained = try cluster.command(["drain", "n3"], node: "n1")
+      let drained = try cluster.command(["node", "drain", "n3"], node: "n1")
       #expect(drained.status == 0)
       #expect(
         drained.output.contains(
@@ -25,20 +25,20 @@ extension ProcessTests {
         try cluster.command(["members"], node: "n1").output.split(separator: "\n").first { $0.hasPrefix(node) }
       }
       #expect(try row("n3")?.contains("draining") == true && row("n2")?.contains("alive") == true)
-      #expect(try cluster.command(["undrain", "n3"], node: "n2").status == 0)
+      #expect(try cluster.command(["node", "undrain", "n3"], node: "n2").status == 0)
       try eventually("n3 to be alive again to people") { try row("n3")?.contains("alive") == true }
       try eventually("n1 to use both instances again") {
         try cluster.endpoints(of: "details", at: "n1").count { $0.health == "healthy" } == 2
       }
       // Another node has what n2 has.
-      #expect(try !cluster.command(["drain", "n2"], node: "n1").output.contains("warning: no other node"))
+      #expect(try !cluster.command(["node", "drain", "n2"], node: "n1").output.contains("warning: no other node"))
     }
 
     @Test func `the only voter that a drain leaves is named, and so is its loss`() throws {
       let cluster = try TestCluster()
       try cluster.initialize()
       try cluster.startAll()
-      let drained = try cluster.command(["drain", "n3"], node: "n1")
+      let drained = try cluster.command(["node", "drain", "n3"], node: "n1")
       #expect(drained.output.contains("only one of n1 and n2 keeps its vote"), "\(drained)")
       try eventually("one voter to remain") { try cluster.status("n3").consensus.voters.count == 1 }
       let voter = try #require(try cluster.status("n3").consensus.voters.first)

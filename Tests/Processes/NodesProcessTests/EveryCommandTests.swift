@@ -10,7 +10,7 @@ extension ProcessTests {
   @Suite struct EveryCommand {
     /// They ask another node when this host's first one is down. In this order, each succeeds in a healthy cluster.
     private static let ofCluster = [
-      "members", "nodes list", "roles", "roles list", "actors", "actors list", "sites", "site list", "status", "services -A",
+      "members", "nodes list", "roles", "roles list", "actors", "actors list", "site list", "status", "services -A",
       "services absent",
       "workload list -A", "top", "top edges", "dashboard --no-browser", "cert list", "version", "explain --latest",
       "describe service reviews", "config listeners", "config routes", "config clusters", "proxy-config endpoints",
@@ -64,7 +64,7 @@ extension ProcessTests {
 
     private func started() throws -> TestCluster {
       let cluster = try TestCluster()
-      expectJSON(try run("init", cluster), "init")
+      expectJSON(try run("cluster init", cluster), "init")
       try cluster.startAll()
       try write(TestConfiguration.rule("plain"), to: "\(cluster.directory)/rule.yaml")
       try #require(mkdir("\(cluster.directory)/ca", 0o700) == 0)
@@ -87,7 +87,7 @@ extension ProcessTests {
       for line in Self.ofCluster + ["analyze --list"] { expectJSON(try run(line, cluster), line) }
       let token = try cluster.makeToken([])
       expectJSON(try run("token revoke \(token.id)", cluster), "token revoke")
-      let exported = try run("export", cluster).output
+      let exported = try run("cluster export", cluster).output
       let applied = try cluster.command(["apply", "-f", "-"], input: exported)
       #expect(applied.output.contains("service/reviews unchanged") && !applied.output.contains("configured"), "\(applied)")
       for line in Self.ofNode { expectJSON(try run(line, cluster, node: "n3"), line) }
@@ -125,14 +125,14 @@ extension ProcessTests {
       let check = try cluster.command(["check"])
       #expect(check.status == 1 && check.output.contains("n1 is not running"), "\(check)")
       try completes(cluster)
-      expectJSON(try run("forget n1", cluster), "forget")
+      expectJSON(try run("node forget n1", cluster), "forget")
     }
 
     private func completes(_ cluster: TestCluster) throws {
       let replies: KeyValuePairs = [
-        "drain ": "n1 n2 n3", "status --node=": "--node=n1 --node=n2 --node=n3", "describe service r": "ratings reviews",
+        "node drain ": "n1 n2 n3", "status --node=": "--node=n1 --node=n2 --node=n3", "describe service r": "ratings reviews",
         "get vs e": "entrance", "delete vs/e": "vs/entrance", "get -n d": "default", "get -n other vs ": "",
-        "roles transfer d": "discovery", "drain --node n1 ": "",
+        "roles transfer d": "discovery", "node drain --node n1 ": "",
       ]
       var runs = 0
       for (line, expected) in replies {
@@ -153,7 +153,7 @@ extension ProcessTests {
       let cluster = try started()
       let voters = { try cluster.status("n1").consensus.voters.sorted() }
       try eventually("three voters") { try voters() == cluster.names }
-      let leave = "\(Programs.meshNode) leave --config \(cluster.clusterFile)"
+      let leave = "\(Programs.meshNode) node leave --config \(cluster.clusterFile)"
       try write("n\n", to: "\(cluster.directory)/answer")
       let asked = try RunningProcess(
         ["/usr/bin/script", "-qec", leave, "/dev/null"], log: cluster.logPath("leave"), input: "\(cluster.directory)/answer")

@@ -98,7 +98,7 @@ extension ProcessTests {
       try eventually("status to name the address") {
         try cluster.status("n2").notes.contains { $0.contains(failure) && $0.contains("use --address \(other)") }
       }
-      for command in [["workloads"], ["describe", "service", "details"], ["describe", "workload", "details"]] {
+      for command in [["workload", "list"], ["describe", "service", "details"], ["describe", "workload", "details"]] {
         try eventually("\(command) to give the reason on another node") { try output(command, cluster).contains(failure) }
       }
     }

@@ -15,7 +15,7 @@ extension ProcessTests {
       mkdir(stranger, 0o700)
       mkdir("\(stranger)/seed", 0o700)
       try write(text(of: cluster.clusterFile), to: "\(stranger)/cluster.json")
-      try #require(try cluster.command(["init"], file: "\(stranger)/cluster.json").status == 0)
+      try #require(try cluster.command(["cluster", "init"], file: "\(stranger)/cluster.json").status == 0)
       let refused = try cluster.start("n3", file: "\(stranger)/cluster.json")
 
       // Both sides find out at the same time, so each says so in its own log.
@@ -62,7 +62,7 @@ extension ProcessTests {
       let result = try cluster.command(["start"], node: "n1")
       #expect(result.status == 1)
       #expect(result.errors.contains("\(path) can be read by others; protect it with: chmod 600 \(path)"))
-      #expect(try cluster.command(["init"]).errors.contains("exists already"))
+      #expect(try cluster.command(["cluster", "init"]).errors.contains("exists already"))
     }
   }
 }

@@ -30,7 +30,7 @@ extension ProcessTests {
       }
       func count(_ reason: String, _ number: Int) -> String { #"mesh_gossip_refused_total{reason="\#(reason)"} \#(number)"# }
 
-      func rotate() throws { #expect(try cluster.command(["rotate-gossip-key"]).status == 0) }
+      func rotate() throws { #expect(try cluster.command(["cluster", "rotate-gossip-key"]).status == 0) }
       // One key later it is still accepted: nodes that sleep may not have heard of the new one. What is repeated is not.
       try rotate()
       let message = SWIMMessage(sender: try NodeName("n8"), registryDigest: 0, body: .gossip)

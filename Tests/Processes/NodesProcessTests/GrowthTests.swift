@@ -32,7 +32,7 @@ extension ProcessTests {
 
       // The one that began the cluster goes first.
       for (node, rest) in [("n1", ["n2", "n3"]), ("n3", ["n2"])] {
-        let left = try cluster.command(["leave"], node: node, file: cluster.file(of: node))
+        let left = try cluster.command(["node", "leave"], node: node, file: cluster.file(of: node))
         #expect(left.status == 0 && left.output.contains("keeps its vote") == (rest.count == 2), "\(left)")
         #expect(try cluster.process(node).ended() == 0)
         try eventually("one voter, and \(node) to be no member") {
@@ -57,7 +57,7 @@ extension ProcessTests {
       try #require(rename(cluster.dataDirectory("n2"), "\(cluster.dataDirectory("n2"))-lost") == 0)
       try apply("meanwhile", cluster, at: "n4")
       try eventually("n2 to be dead") { try cluster.state(of: "n2", at: "n5") == "dead" }
-      let forgotten = try cluster.command(["forget", "n2"], node: "n5")
+      let forgotten = try cluster.command(["node", "forget", "n2"], node: "n5")
       #expect(forgotten.status == 0, "\(forgotten)")
       try eventually("another node to have its vote") {
         let voters = try cluster.status("n1").consensus.voters

@@ -76,7 +76,7 @@ extension ProcessTests {
         }
       }
 
-      let again = try cluster.command(["apply", "-f", "-"], input: try cluster.command(["export"]).output)
+      let again = try cluster.command(["apply", "-f", "-"], input: try cluster.command(["cluster", "export"]).output)
       #expect(again.status == 0 && again.output.contains("warning [MESH0010]"), "\(again)")
       #expect(try cluster.command(["delete", "--wait", "-f", "-"], input: Self.guarded).status == 0)
       #expect(try cluster.status("n1").openGuards == [])

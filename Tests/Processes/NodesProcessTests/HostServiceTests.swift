@@ -41,7 +41,7 @@ extension ProcessTests {
       try cluster.end("n1", with: SIGTERM)
       try cluster.start("n1")
       try eventually("the next process to leave it alone") { try problem()?.contains("free for 3600 s") == true }
-      #expect(try cluster.command(["reload"], node: "n1").status == 0)
+      #expect(try cluster.command(["node", "reload"], node: "n1").status == 0)
       try eventually("the gateway to answer") { try cluster.get("/", through: "n1").status == 404 }
     }
 
@@ -58,7 +58,7 @@ extension ProcessTests {
         #expect(result.status == 1 && result.errors.contains(words) && !result.errors.contains(escape), "\(result)")
       }
       for command in [
-        ["apply", "-f", "a\(escape)"], ["get", "a\(escape)"], ["forget", "a\(escape)"], ["top", "--a\(escape)"],
+        ["apply", "-f", "a\(escape)"], ["get", "a\(escape)"], ["node", "forget", "a\(escape)"], ["top", "--a\(escape)"],
       ] {
         let result = try cluster.command(command, node: "n1")
         #expect(result.errors.contains("a\\u{1B}[2") && !result.errors.contains("\u{1B}"), "\(result)")
@@ -72,7 +72,7 @@ extension ProcessTests {
         let problems = try cluster.ask("n1", "/v1/traffic", as: TrafficInfo.self).problems
         return (targets.contains("\(cluster.address(node)):"), problems.contains { $0.message.contains("forget \(node)") })
       }
-      #expect(try cluster.command(["leave"], node: "n4").status == 0)
+      #expect(try cluster.command(["node", "leave"], node: "n4").status == 0)
       try cluster.process("n4").ended()
       try cluster.end("n3", with: SIGTERM)
       try eventually("n3 to be named") { try isNamed("n3") == (true, true) }
@@ -80,7 +80,7 @@ extension ProcessTests {
       try cluster.end("n1", with: SIGTERM)
       try cluster.start("n1")
       try eventually("n3 to be named after a restart") { try isNamed("n3") == (true, true) }
-      try eventually("n3 to be forgotten") { try cluster.command(["forget", "n3"], node: "n1").status == 0 }
+      try eventually("n3 to be forgotten") { try cluster.command(["node", "forget", "n3"], node: "n1").status == 0 }
       try eventually("n3 to be named no more") { try isNamed("n3") == (false, false) }
     }
 

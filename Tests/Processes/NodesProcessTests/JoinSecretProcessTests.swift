@@ -68,7 +68,7 @@ extension ProcessTests {
 
       try cluster.end("n3")
       try eventually("n3 to be dead") { try cluster.state(of: "n3", at: "n1") == "dead" }
-      let changed = try cluster.command(["rotate-join-secret"], node: "n1")
+      let changed = try cluster.command(["cluster", "rotate-join-secret"], node: "n1")
       #expect(changed.status == 0 && changed.output.contains("1 Secrets were sealed anew"), "\(changed)")
       let second = secret(cluster)
       #expect(second != first)

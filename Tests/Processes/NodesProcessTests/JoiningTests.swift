@@ -70,7 +70,7 @@ extension ProcessTests {
       try eventually("n2 to be a member") { try cluster.state(of: "n2", at: "n1") == "alive" }
       let second = try cluster.command(start, node: "n3", file: file)
       #expect(second.status == 1 && second.errors.contains("was written for node n2; to join as n3"), "\(second)")
-      let secret = try cluster.command(["init"], file: file)
+      let secret = try cluster.command(["cluster", "init"], file: file)
       #expect(secret.status == 1 && secret.errors.contains("it needs no join secret"), "\(secret)")
     }
 

@@ -150,14 +150,14 @@ extension ProcessTests {
       let secret = "apiVersion: v1\nkind: Secret\nmetadata: {name: hidden}\nstringData: {password: hunter2}\n---\n"
       let rule = TestConfiguration.rule("plain")
       try apply(cluster, secret + rule)
-      let whole = try cluster.command(["export"]).output
-      let rest = try cluster.command(["export", "--without-secrets"]).output
+      let whole = try cluster.command(["cluster", "export"]).output
+      let rest = try cluster.command(["cluster", "export", "--without-secrets"]).output
       #expect(whole.contains("kind: Secret") && !whole.contains("hunter2") && !rest.contains("kind: Secret"))
       #expect(try cluster.command(["delete", "-f", "-"], input: secret + rule).status == 0)
       let refused = try cluster.command(["apply", "-f", "-"], input: whole)
       #expect(refused.status == 1 && refused.errors.contains("were left out when this was printed"), "\(refused)")
       try apply(cluster, rest)
-      #expect(try cluster.command(["export"]).output == rest)
+      #expect(try cluster.command(["cluster", "export"]).output == rest)
     }
   }
 }

@@ -22,7 +22,7 @@ extension ProcessTests {
     }
 
     private func aDrainedNodeKeepsItsPlaceAndGivesUpItsDuties(_ cluster: TestCluster) throws {
-      let drained = try cluster.command(["drain", "n3"], node: "n1")
+      let drained = try cluster.command(["node", "drain", "n3"], node: "n1")
       #expect(drained.status == 0 && drained.output.contains("its roles and vote have moved"), "\(drained)")
       #expect(try cluster.state(of: "n3", at: "n1") == "alive")
       try eventually("the workload of n3 to take no requests, and n3 to have no duty") {
@@ -30,7 +30,7 @@ extension ProcessTests {
         return try cluster.endpoints(of: "details", at: "n1").contains { $0.node == "n3" && $0.health == "leaving" }
           && roles.allSatisfy { $0.holder != "n3" } && !cluster.status("n1").consensus.voters.contains("n3")
       }
-      #expect(try cluster.command(["undrain", "n3"], node: "n2").status == 0)
+      #expect(try cluster.command(["node", "undrain", "n3"], node: "n2").status == 0)
       try eventually("n3 to be back in service, with its vote") {
         try cluster.endpoints(of: "details", at: "n1").contains { $0.node == "n3" && $0.health == "healthy" }
           && cluster.status("n1").consensus.voters.count == 3
@@ -38,7 +38,7 @@ extension ProcessTests {
     }
 
     private func aNodeThatLeavesIsNoMemberAtOnce(_ cluster: TestCluster) throws {
-      #expect(try cluster.command(["leave"], node: "n3").status == 0)
+      #expect(try cluster.command(["node", "leave"], node: "n3").status == 0)
       #expect(try cluster.process("n3").ended() == 0)
       for node in ["n1", "n2"] {
         try eventually("n3 to be gone from the members of \(node)") { try cluster.state(of: "n3", at: node) == nil }
@@ -55,7 +55,7 @@ extension ProcessTests {
     }
 
     private func aDeadNodeIsForgottenAndItsNameComesBackOnAnEmptyDisk(_ cluster: TestCluster) throws {
-      let early = try cluster.command(["forget", "n3"], node: "n1")
+      let early = try cluster.command(["node", "forget", "n3"], node: "n1")
       #expect(
         early.status == 1 && early.errors.contains("n3 is alive; stop it first: mesh-node node leave --node n3"), "\(early)")
       try cluster.end("n3")
@@ -70,7 +70,7 @@ extension ProcessTests {
             && cluster.log(side).contains("mesh-node node forget n3")
         }
       }
-      let forgotten = try cluster.command(["forget", "n3"], node: "n2")
+      let forgotten = try cluster.command(["node", "forget", "n3"], node: "n2")
       #expect(forgotten.status == 0 && forgotten.output.contains("n3 is forgotten; it may come back"), "\(forgotten)")
       try cluster.waitUntilFormed()
       try eventually("n3 to have its new authority trusted, and its vote") {
@@ -157,7 +157,7 @@ extension ProcessTests {
       let sleeper = try cluster.process("n3")
       for round in 1...4 {
         if round == 2 { sleeper.signal(SIGSTOP) }
-        let result = try cluster.command(["rotate-gossip-key"], node: "n\(1 + round % 2)")
+        let result = try cluster.command(["cluster", "rotate-gossip-key"], node: "n\(1 + round % 2)")
         #expect(result.status == 0 && result.output.contains("sealed with key"), "\(result)")
       }
       sleeper.signal(SIGCONT)

@@ -35,7 +35,7 @@ extension ProcessTests {
       }
       _ = traffic.stop()
 
-      let edges = try cluster.command(["edges", "details", "-n", "default"], node: "n1")
+      let edges = try cluster.command(["top", "edges", "details", "-n", "default"], node: "n1")
       #expect(edges.status == 0 && edges.output.contains("istio-system/istio-ingressgateway"), "\(edges)")
       let top = try cluster.command(["top", "-o", "json"], node: "n1").output
       #expect(top.contains(#""failedPercent""#))

@@ -70,7 +70,7 @@ extension ProcessTests {
     /// Leaves details without a policy.
     private static func allowCallers(_ cluster: TestCluster) throws {
       func allow(_ words: String...) throws -> (status: Int32, output: String, errors: String) {
-        let result = try cluster.command(["allow"] + words, node: "n2")
+        let result = try cluster.command(["policy", "allow"] + words, node: "n2")
         return (result.status, result.output, result.errors)
       }
       let planned = try allow("shop/batch", "details", "--dry-run")

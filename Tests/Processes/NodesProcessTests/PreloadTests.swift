@@ -16,7 +16,7 @@ extension ProcessTests {
       let runtime = try #require(
         text(of: "/proc/self/maps").split(whereSeparator: \.isWhitespace).first { $0.hasSuffix("/libswiftCore.so") })
       let preload = ["LD_PRELOAD=\(try #require(Self.faketime)) \(runtime)", "FAKETIME=+1d", "FAKETIME_DONT_FAKE_MONOTONIC=1"]
-      let result = try cluster.command(["init"], environment: preload)
+      let result = try cluster.command(["cluster", "init"], environment: preload)
       #expect(result.status == 0 && result.output.hasPrefix("wrote "))
     }
   }

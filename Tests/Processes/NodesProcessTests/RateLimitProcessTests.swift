@@ -77,7 +77,9 @@ extension ProcessTests {
           "--service", "ratelimit", "--name", "unready", "--port", "9303", "--service-port", "8081", "--protocol", "grpc",
           "--health-delay", "1h",
         ], command: ["sleep", "infinity"])
-      try eventually("the instance to be listed") { try cluster.command(["workloads"], node: "n1").output.contains("unready") }
+      try eventually("the instance to be listed") {
+        try cluster.command(["workload", "list"], node: "n1").output.contains("unready")
+      }
       try cluster.run(
         as: "ratelimit", on: "n2",
         ["--service", "ratelimit", "--port", "9302", "--service-port", "8081", "--protocol", "grpc", "--stop-timeout", "3s"],

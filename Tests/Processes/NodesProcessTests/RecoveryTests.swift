@@ -29,28 +29,28 @@ extension ProcessTests {
       try cluster.initialize()
       try cluster.startAll()
       try apply("kept", cluster)
-      let before = try output(["export"], cluster)
+      let before = try output(["cluster", "export"], cluster)
       let file = "\(cluster.directory)/backup"
-      #expect(try output(["backup", file], cluster).contains("revision"))
+      #expect(try output(["cluster", "backup", file], cluster).contains("revision"))
       var info = stat()
       #expect(stat(file, &info) == 0 && info.st_mode & 0o777 == 0o600)
-      #expect(try output(["backup", "-"], cluster).hasPrefix("meshback"))
+      #expect(try output(["cluster", "backup", "-"], cluster).hasPrefix("meshback"))
       _ = try cluster.end("n1")
 
-      #expect(try cluster.command(["restore", file]).errors.contains("a name of its own"))
+      #expect(try cluster.command(["cluster", "restore", file]).errors.contains("a name of its own"))
       let text = text(of: cluster.clusterFile)
       try write(text.split(separator: "\"proof\"", maxSplits: 1).joined(separator: "\"proof-2\""), to: cluster.clusterFile)
-      #expect(try cluster.command(["restore", file]).errors.contains("is not empty"))
+      #expect(try cluster.command(["cluster", "restore", file]).errors.contains("is not empty"))
       let data = "\(cluster.directory)/.mesh/n1"
       #expect(rename(data, data + ".old") == 0)
-      #expect(try cluster.command(["restore", cluster.clusterFile]).errors.contains("not a backup"))
+      #expect(try cluster.command(["cluster", "restore", cluster.clusterFile]).errors.contains("not a backup"))
       #expect(
-        try cluster.command(["restore", file, "--former-secret", "away"]).errors.contains(
+        try cluster.command(["cluster", "restore", file, "--former-secret", "away"]).errors.contains(
           "--former-secret away: there is no such file"))
-      #expect(try output(["restore", file], cluster).contains("of cluster proof"))
+      #expect(try output(["cluster", "restore", file], cluster).contains("of cluster proof"))
       try cluster.start("n1")
       try waitUntilWritable(cluster, "n1")
-      #expect(try output(["export"], cluster) == before)
+      #expect(try output(["cluster", "export"], cluster) == before)
       try apply("later", cluster)
       #expect(try output(["get", "dr"], cluster).contains("later"))
     }
@@ -65,10 +65,10 @@ extension ProcessTests {
         let data = "\(cluster.directory)/.mesh/\(lost)"
         #expect(rename(data, data + ".old") == 0)
       }
-      let look = try output(["recover-quorum"], cluster)
+      let look = try output(["cluster", "recover-quorum"], cluster)
       #expect(look.contains("nothing was changed") && look.contains("voters n1, n2, n3"), "\(look)")
-      #expect(try cluster.command(["recover-quorum"], node: "n2").errors.contains("control node that survived"))
-      #expect(try output(["recover-quorum", "--yes"], cluster).contains("only voter now"))
+      #expect(try cluster.command(["cluster", "recover-quorum"], node: "n2").errors.contains("control node that survived"))
+      #expect(try output(["cluster", "recover-quorum", "--yes"], cluster).contains("only voter now"))
       try cluster.start("n1")
       try waitUntilWritable(cluster, "n1")
       try eventually("a write is accepted") {
@@ -76,7 +76,7 @@ extension ProcessTests {
         return true
       }
       try eventually("n2 is dead or unknown") { try !["alive", "suspect"].contains(cluster.state(of: "n2", at: "n1")) }
-      _ = try output(["forget", "n2"], cluster)
+      _ = try output(["node", "forget", "n2"], cluster)
       try cluster.start("n2")
       try eventually("n2 has what was written") {
         let result = try cluster.command(["get", "dr"], node: "n2")

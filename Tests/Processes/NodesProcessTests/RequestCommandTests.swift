@@ -54,7 +54,7 @@ extension ProcessTests {
       try cluster.startAll()
       #expect(try cluster.command(["apply", "--wait", "-f", "-"], node: "n1", input: Self.secrets).status == 0)
       let archive = "\(cluster.directory)/report.tar.gz"
-      let written = try cluster.command(["diagnose", archive], node: "n1")
+      let written = try cluster.command(["cluster", "diagnose", archive], node: "n1")
       #expect(written.status == 0 && written.output.contains("2 of 2 nodes"), "\(written)")
       let unpacked = try RunningProcess(
         ["tar", "-xzf", archive, "-C", cluster.directory, "--strip-components=1"], log: "\(cluster.directory)/tar.log")

@@ -28,11 +28,11 @@ extension ProcessTests {
     /// Restores a backup of the node with the secret of its host, and returns what that said.
     private func restoreBackup(of node: String, _ cluster: TestCluster) throws -> String {
       let backup = "\(cluster.directory)/backup"
-      #expect(try cluster.succeed(["backup", backup], at: node).contains("with a copy of"))
+      #expect(try cluster.succeed(["cluster", "backup", backup], at: node).contains("with a copy of"))
       let file = "\(try cluster.home(of: "n9"))/cluster.json"
       try write(#"{"cluster": "restored", "nodes": [{"name": "n9", "address": "\#(cluster.address("n9"))"}]}"#, to: file)
-      try cluster.succeed(["init"], at: "n9")
-      return try cluster.succeed(["restore", backup, "--former-secret", secretPath(node, cluster)], at: "n9")
+      try cluster.succeed(["cluster", "init"], at: "n9")
+      return try cluster.succeed(["cluster", "restore", backup, "--former-secret", secretPath(node, cluster)], at: "n9")
     }
 
     @Test func theJoinSecretOutlivesTheFirstHost() throws {
@@ -41,7 +41,7 @@ extension ProcessTests {
       for node in ["n2", "n3"] { try waitForSecret(of: "n1", at: node, cluster) }
       try cluster.end("n1")
       try cluster.waitUntilWritable(["n2", "n3"])
-      #expect(try cluster.succeed(["rotate-join-secret"], at: "n2").contains("1 Secrets were sealed anew"))
+      #expect(try cluster.succeed(["cluster", "rotate-join-secret"], at: "n2").contains("1 Secrets were sealed anew"))
       try waitForSecret(of: "n2", at: "n3", cluster)
       #expect(try cluster.command(["check"], at: "n3").output.contains("this host has the join secret; keep a copy"))
       #expect(try !restoreBackup(of: "n3", cluster).contains("not readable"))
@@ -59,8 +59,9 @@ extension ProcessTests {
       }
       try cluster.waitUntilWritable(["n2", "n3"])
       #expect(try cluster.status("n2").notes.contains { $0.contains("no member has given this node the join secret") })
-      #expect(try cluster.command(["backup", "-"], at: "n2").errors.contains("run mesh-node cluster rotate-join-secret"))
-      #expect(try cluster.succeed(["rotate-join-secret"], at: "n2").contains("1 Secrets were sealed anew"))
+      #expect(
+        try cluster.command(["cluster", "backup", "-"], at: "n2").errors.contains("run mesh-node cluster rotate-join-secret"))
+      #expect(try cluster.succeed(["cluster", "rotate-join-secret"], at: "n2").contains("1 Secrets were sealed anew"))
       try waitForSecret(of: "n2", at: "n3", cluster)
       #expect(try !restoreBackup(of: "n3", cluster).contains("not readable"))
       try cluster.restart("n1")
@@ -73,7 +74,7 @@ extension ProcessTests {
       try cluster.startAll()
       let backup = "\(cluster.directory)/backup"
       try eventually("the file of the restored cluster to have both domains") {
-        try cluster.succeed(["backup", backup], at: "n1")
+        try cluster.succeed(["cluster", "backup", backup], at: "n1")
         let source = try RestoreSource(path: backup, formerSecret: nil)
         let text = ClusterFile.text(
           bootstrapping: try DNSLabel(source.nextName), as: try NodeName("a"), address: "192.0.2.1", secondAddress: nil,
@@ -88,7 +89,7 @@ extension ProcessTests {
       try waitForSecret(of: "n1", at: "n3", cluster)
       let (own, other) = (try cluster.token(at: "n3"), try cluster.token(at: "n1"))
       let backup = "\(cluster.directory)/backup"
-      try cluster.succeed(["backup", backup], at: "n1")
+      try cluster.succeed(["cluster", "backup", backup], at: "n1")
       let bytes = try readFile(backup, bytesMax: 1 << 20)
       #expect(try bytes.firstRange(of: JoinTokenText(parsing: other).key) == nil)
       #expect(try Backup(bytes: bytes).state.gossipKeys.isEmpty)
@@ -96,7 +97,7 @@ extension ProcessTests {
         text(of: "\(cluster.dataDirectory("n1"))/mesh-audit.log").contains(#""action":"backup""#)
       }
 
-      let said = try cluster.succeed(["forget", "--force", "n3"], at: "n1")
+      let said = try cluster.succeed(["node", "forget", "--force", "n3"], at: "n1")
       #expect(said.contains("all join tokens are revoked") && said.contains("has a new join secret"), "\(said)")
       try waitForSecret(of: "n1", at: "n2", cluster)
       #expect(text(of: secretPath("n3", cluster)) != text(of: secretPath("n1", cluster)))

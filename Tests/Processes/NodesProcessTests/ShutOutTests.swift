@@ -28,9 +28,9 @@ extension ProcessTests {
       }
       let others = ["n1", "n2"].map { LightTraffic(to: cluster.address($0), "/details/0", keepsAlive: true) }
 
-      let refused = try cluster.command(["forget", "n3"], node: "n1")
+      let refused = try cluster.command(["node", "forget", "n3"], node: "n1")
       #expect(refused.status != 0 && refused.errors.contains("mesh-node node forget --force n3"), "\(refused)")
-      let forgotten = try cluster.command(["forget", "--force", "n3"], node: "n1")
+      let forgotten = try cluster.command(["node", "forget", "--force", "n3"], node: "n1")
       #expect(forgotten.status == 0 && forgotten.output.contains("only one of n1 and n2 keeps its vote"), "\(forgotten)")
       #expect(try !cluster.command(["check"], node: "n1").output.contains("admits any host under its name"))
       for client in open { #expect((try? client.request("GET", "/details/0", host: "details:9080"))?.status != 200) }

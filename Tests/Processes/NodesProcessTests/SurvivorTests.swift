@@ -40,11 +40,11 @@ extension ProcessTests {
       try cluster.end("n3", with: SIGTERM)
       for node in ["n4", "n5"] { try cluster.join(node, token: cluster.token(at: "n1")) }
       try cluster.waitUntilWritable(["n1", "n2", "n4", "n5"])
-      try cluster.succeed(["drain", "n3"], at: "n4")
+      try cluster.succeed(["node", "drain", "n3"], at: "n4")
       for node in ["n1", "n2"] {
-        try cluster.succeed(["leave"], at: node)
+        try cluster.succeed(["node", "leave"], at: node)
         try cluster.process(node).ended()
-        try eventually("\(node) to be forgotten") { try cluster.command(["forget", node], at: "n4").status == 0 }
+        try eventually("\(node) to be forgotten") { try cluster.command(["node", "forget", node], at: "n4").status == 0 }
       }
       // Its certificate is of a forgotten authority, and it knows neither the addresses nor the authorities of those that run.
       try cluster.restart("n3")
@@ -57,10 +57,10 @@ extension ProcessTests {
       try cluster.initialize()
       try cluster.startAll()
       try cluster.end("n2", with: SIGTERM)
-      try eventually("n2 to be forgotten") { try cluster.command(["forget", "n2"], at: "n1").status == 0 }
+      try eventually("n2 to be forgotten") { try cluster.command(["node", "forget", "n2"], at: "n1").status == 0 }
       try cluster.join("n3", token: cluster.token(at: "n1"))
       try cluster.waitUntilWritable(["n1", "n3"])
-      try cluster.succeed(["drain", "n1"], at: "n1")
+      try cluster.succeed(["node", "drain", "n1"], at: "n1")
       try eventually("n3 to be the only voter") { try cluster.status("n1").consensus.voters == ["n3"] }
       try cluster.start("n2")
       try cluster.waitUntilWritable(["n1", "n2", "n3"])
@@ -73,10 +73,10 @@ extension ProcessTests {
       try cluster.join("n2", token: cluster.token(at: "n1"))
       try cluster.waitUntilWritable(["n1", "n2"])
       try cluster.end("n2", with: SIGTERM)
-      try eventually("n2 to be forgotten") { try cluster.command(["forget", "n2"]).status == 0 }
+      try eventually("n2 to be forgotten") { try cluster.command(["node", "forget", "n2"]).status == 0 }
       try cluster.join("n3", token: cluster.token(at: "n1"))
       try cluster.waitUntilWritable(["n1", "n3"])
-      try cluster.succeed(["leave"], at: "n1")
+      try cluster.succeed(["node", "leave"], at: "n1")
       try cluster.waitUntilWritable(["n3"])
       try cluster.join("n2", token: cluster.token(at: "n3"))
       try cluster.waitUntilWritable(["n2", "n3"])

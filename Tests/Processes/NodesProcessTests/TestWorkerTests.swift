@@ -302,8 +302,10 @@ private struct Scene {
       try cluster.command(arguments, node: "n3", input: input, file: cluster.file(of: "n3"))
     }
     let refused = [
-      try run("apply", "-f", "-", input: TestConfiguration.rule("no")), try run("token", "create"), try run("drain", "n1"),
-      try run("forget", "--force", "n2"), try run("rotate-gossip-key"), try run("rotate-join-secret"),
+      try run("apply", "-f", "-", input: TestConfiguration.rule("no")), try run("token", "create"),
+      try run("node", "drain", "n1"),
+      try run("node", "forget", "--force", "n2"), try run("cluster", "rotate-gossip-key"),
+      try run("cluster", "rotate-join-secret"),
     ]
     for result in refused { #expect(result.status == 1 && result.errors.contains("control node"), "\(result)") }
     for command in ["status", "members", "services"] { #expect(try run(command).status == 0) }

@@ -46,7 +46,7 @@ def note(name):
 @pytest.fixture(scope="module")
 def mesh(mesh_node):
     with MixedMesh(mesh_node, nodes=3, gateways=()) as mesh:
-        mesh.command("init")
+        mesh.command("cluster", "init")
         for node in mesh.addresses:
             mesh.start_node(node)
         mesh.await_ready()

@@ -138,7 +138,7 @@ class Door(Mesh):
     """Needs a network and mounts of its own: it takes ports 53, 80 and 443, and the host's resolver."""
 
     def __init__(self, program: str, nodes: int = 3) -> None:
-        super().__init__(program, nodes=nodes, gateways=("n1", "n2", "n3"), start_options=["--workers", "1"], reloads=True)
+        super().__init__(program, nodes=nodes, gateways=("n1", "n2", "n3"), start_options=["--threads", "1"], reloads=True)
         hook = self.write("hook", f"""#!/bin/sh
 tee -a {self.directory}/hook.log | python3 -c 'import json, sys
 r = json.load(sys.stdin)
@@ -200,7 +200,7 @@ acl:\n  - id: acme\n    key: [acme, old]\n    action: update\nzone:\n  - domain:
                 f"privateKeySecretRef: {{name: {name}-account}}, {more} solvers: {solvers}}}")
 
     def report(self, name: str, node: str = "n1") -> dict[str, Any]:
-        reports = self.json("certificates", "--acme", node=node)
+        reports = self.json("cert", "list", "--acme", node=node)
         return next((report for report in reports if report["name"] == name), {})
 
     def shown(self, name: str, node: str, context: ssl.SSLContext | None = None) -> bytes | None:
@@ -237,4 +237,4 @@ acl:\n  - id: acme\n    key: [acme, old]\n    action: update\nzone:\n  - domain:
         return subprocess.run(["kdig", "@127.0.0.1", "+short", "TXT", name], capture_output=True, text=True, check=True).stdout
 
     def logs(self) -> str:
-        return self.outcome("certificates", "--acme")[1] + super().logs()
+        return self.outcome("cert", "list", "--acme")[1] + super().logs()

@@ -81,7 +81,7 @@ class LinkHosts(Hosts):
         listed = [{"name": name, "address": self.hosts[name][0], "gateway": name in gateways} for name in nodes]
         for node in nodes:
             pathlib.Path(self.directory, f"{node}.json").write_text(json.dumps({"cluster": "door", "accessLog": "off", "nodes": listed, **settings}))
-        self.said("init", node=nodes[0])
+        self.said("cluster", "init", node=nodes[0])
         for node in nodes:
             self.start_node(node)
         self.await_ready(*nodes)

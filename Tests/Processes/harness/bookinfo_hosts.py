@@ -123,7 +123,7 @@ class BookinfoHosts(contextlib.ExitStack):
         for name in host.services:
             unit = APPLICATION_UNIT.format(name=name, version="v2" if name == "reviews" else "v1", port=PORTS[name])
             host.write(f"/etc/systemd/system/{name}.service", unit)
-        host.run("mesh-node grant-user nobody " + " ".join(f"--service {name} --service-account {name}" for name in host.services))
+        host.run("mesh-node workload grant-user nobody " + " ".join(f"--service {name} --service-account {name}" for name in host.services))
         host.run(f"systemctl enable --now {' '.join(host.services)}")
 
     def await_workloads(self, hosts: list[Host]) -> None:

@@ -149,7 +149,7 @@ class CallLab(LostHostLab):
         elif fault.kind == "cut in handshakes":
             # A new process opens new connections.
             self.switch.held_handshakes = set()
-            reload = self.spawn("reload", [*self.prefix(node), *self.command_line(node, "reload")])
+            reload = self.spawn("reload", [*self.prefix(node), *self.command_line(node, "node", "reload")])
             eventually(lambda: self.switch.held_handshakes, "a handshake is under way", 120)
             time.sleep(HANDSHAKES_SECONDS)
             with self.cut(*fault.hosts):
@@ -162,7 +162,7 @@ class CallLab(LostHostLab):
             yield
             self.signal_host(node, signal.SIGCONT)
         elif fault.kind == "reload":
-            self.command("reload", node=node)
+            self.command("node", "reload", node=node)
             self.successors.setdefault(node, []).append(self.pid(node))
             yield
         elif fault.kind == "forgetful firewall":

@@ -109,7 +109,7 @@ class Cluster:
         self.insist(self.any_member(), "mesh-node apply -f -", input=stream(*objects))
 
     def forget(self, host):
-        self.insist(self.any_member(), f"mesh-node forget {host.name}")
+        self.insist(self.any_member(), f"mesh-node node forget {host.name}")
 
     @staticmethod
     def insist(host, command, **options):

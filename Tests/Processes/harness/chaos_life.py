@@ -138,7 +138,7 @@ class Life:
     def replace_worker(self):
         oldest = self.cluster.workers[0]
         self.say(f"the worker node {oldest.name} is shut out, and another host takes its place")
-        self.cluster.insist(self.cluster.any_member(), f"mesh-node forget --force {oldest.name}")
+        self.cluster.insist(self.cluster.any_member(), f"mesh-node node forget --force {oldest.name}")
         self.cluster.lose(oldest)
         self.cluster.join(as_worker=True)
 
@@ -274,7 +274,7 @@ class Life:
         self.say(f"all hosts are lost, and a backup of {source.name} is restored on new ones")
         self.judge()
         kept = self.clients.objects(source.name, "&consistent=true")[0]
-        source.run("mesh-node backup /opt/backup")
+        source.run("mesh-node cluster backup /opt/backup")
         host = cluster.new_host()
         host.copy(f"{source.disk}/upper/opt/backup", "/opt/backup")
         host.copy(f"{source.state}/join-secret", "/opt/join-secret")

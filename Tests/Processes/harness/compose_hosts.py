@@ -73,7 +73,7 @@ class DockerHost(shop.Host):
 
     def workloads(self, namespace: str) -> dict[str, str]:
         """Without those of containers that are gone, which stay listed for a while."""
-        found = [one for one in self.json("mesh-node workloads -o json") if one["health"] != "leaving"]
+        found = [one for one in self.json("mesh-node workload list -o json") if one["health"] != "leaving"]
         return {one["name"]: one["health"] for one in found if one["namespace"] == namespace and one["node"] == self.name}
 
     def await_workloads(self, namespace: str, *services: str) -> None:
@@ -82,7 +82,7 @@ class DockerHost(shop.Host):
                    f"{namespace} has {', '.join(services)}", 180)
 
     def logs(self) -> str:
-        return self.run("journalctl -n 40 -o short-precise -u 'mesh-*' | cut -c 8-220; mesh-node workloads; docker ps -a", check=False).stdout
+        return self.run("journalctl -n 40 -o short-precise -u 'mesh-*' | cut -c 8-220; mesh-node workload list; docker ps -a", check=False).stdout
 
     def apply(self, *objects: dict) -> None:
         self.run("mesh-node apply --wait --timeout 2m -f -", input=stream(*objects))

@@ -54,7 +54,7 @@ class DiagnosisLab(FaultLab):
         for node, address in self.addresses.items():
             shell(OUTSIDE, f"ip link add {node} type veth peer name eth0 netns {node}; ip link set {node} master lan up")
             shell(node, f"ip link set lo up; ip link set eth0 up; ip address add {address}/24 dev eth0")
-        self.command("init")
+        self.command("cluster", "init")
         for node in self.addresses:
             self.start_node(node)
         for node in self.addresses:
@@ -64,7 +64,7 @@ class DiagnosisLab(FaultLab):
     def settle(self, scenes: list[Scene]) -> None:
         """Returns when every node serves the workloads and objects of the scenes, so that their first calls pass."""
         def is_known(node: str) -> bool:
-            listed = {one["name"] for one in self.json("workloads", node=node) if one["health"] == "healthy" or not one["ports"]}
+            listed = {one["name"] for one in self.json("workload", "list", node=node) if one["health"] == "healthy" or not one["ports"]}
             return all(listed.issuperset(scene.workloads) for scene in scenes)
 
         for node in self.addresses:

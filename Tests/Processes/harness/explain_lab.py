@@ -93,7 +93,7 @@ class ExplainLab(TwoHosts):
         self.proxy = self.run_caller("cli", "n1")
         for node in self.addresses:
             eventually(lambda node=node: sum(one["health"] == "healthy" and one.get("service") in ("api", "db", "mail", "guard", "web")
-                                             for one in self.json("workloads", node=node)) > len(APPLICATIONS), "all are healthy", 120)
+                                             for one in self.json("workload", "list", node=node)) > len(APPLICATIONS), "all are healthy", 120)
         for service, *_ in APPLICATIONS:
             eventually(lambda service=service: self.virtual_address(service), f"{service} has an address", 120)
 

@@ -76,7 +76,7 @@ class Hosts(Mesh):
             json.dump({"cluster": "families", "accessLog": "stdout", "nodes": nodes}, out)
 
     def start_node(self, name, *options, program=None):
-        self.spawn(name, [*self.prefix(name), program or self.program, "start", "--node", name, "--workers", "1", *options])
+        self.spawn(name, [*self.prefix(name), program or self.program, "start", "--node", name, "--threads", "1", *options])
 
     def token(self, node):
         """It waits for a leader."""

@@ -89,7 +89,7 @@ class FaultLab(Mesh):
     """The gateway of n1 and the workload `web` call `app`, which runs on the last node."""
 
     def __init__(self, program: str, nodes: int) -> None:
-        super().__init__(program, nodes=nodes, start_options=["--workers", "1"])
+        super().__init__(program, nodes=nodes, start_options=["--threads", "1"])
         self.last: str = f"n{nodes}"
         self.asked: str = "n1"
         self.load = Load(self.make_call, pause=0.2, at_once=HANGING_CALLS)

@@ -298,7 +298,7 @@ def default_deny_lacks_a_caller(lab: FaultLab) -> Steps:
     lab.from_web(f"http://app:{APP_PORT}/")
     lab.apply(document("AuthorizationPolicy", "nothing", {}))
     yield
-    lab.command("allow", "web", "app")
+    lab.command("policy", "allow", "web", "app")
 
 
 @fault("calls_refused", "A policy denies calls from web to app", "change the policy")
@@ -504,7 +504,7 @@ def other_site_is_down(lab: FaultLab) -> Steps:
         west.configure({"border": True}, cluster="west", trustDomain="west.example")
         west.start()
         west.command("site", "join", lab.command("site", "invite", "west").strip())
-        eventually(lambda: "connected" in lab.command("sites"), "west is connected", 120)
+        eventually(lambda: "connected" in lab.command("site", "list"), "west is connected", 120)
         west.kill("n1")
         yield
         west.restart("n1")
@@ -679,9 +679,9 @@ def majority_dies(lab: FaultLab) -> Steps:
 
 @fault("single_voter", "is the only voter", "mesh-node node undrain", nodes=3)
 def drain_is_forgotten(lab: FaultLab) -> Steps:
-    lab.command("drain", "n2")
+    lab.command("node", "drain", "n2")
     yield
-    lab.command("undrain", "n2")
+    lab.command("node", "undrain", "n2")
 
 
 @fault("node_refused", "n2 runs at .* another certificate authority", "mesh-node node forget n2", nodes=3)
@@ -690,7 +690,7 @@ def data_directory_is_wiped(lab: FaultLab) -> Steps:
     shutil.rmtree(Machines(lab).data("n2"))
     lab.start_node("n2")
     yield
-    lab.command("forget", "n2")
+    lab.command("node", "forget", "n2")
 
 
 @fault("node_lagging", "n4 runs, but cannot reach the leader", "mesh-node check", nodes=5)
@@ -758,7 +758,7 @@ def firewall_closes_the_port_of_a_gateway(lab: FaultLab) -> Steps:
 
 @fault("floating_address", "n1 and n2 have the floating address 198.51.100.7 at once", "remove it from the host", nodes=2)
 def two_hosts_have_a_floating_address(lab: FaultLab) -> Steps:
-    lab.command("floating-address", "add", "198.51.100.0/24")
+    lab.command("workload", "floating-address", "add", "198.51.100.0/24")
     # The nodes share their interfaces.
     subprocess.run(["ip", "address", "add", "198.51.100.7", "dev", "lo"], check=True)
     yield
@@ -771,7 +771,7 @@ def replaced_process_is_frozen(lab: FaultLab) -> Steps:
     database = lab.at_end.enter_context(socket.create_server((lab.address, APP_PORT + 1)))
     lab.await_healthy("db")
     with socket.create_connection((lab.address, 15432)), database.accept()[0]:
-        successor = lab.json("reload")["process"]
+        successor = lab.json("node", "reload")["process"]
         lab.at_end.callback(os.kill, successor, signal.SIGKILL)
         lab.processes["n1"].send_signal(signal.SIGSTOP)
         yield
@@ -780,7 +780,7 @@ def replaced_process_is_frozen(lab: FaultLab) -> Steps:
 
 @fault("not_a_member", "no member of the cluster", "token", nodes=3)
 def node_is_shut_out(lab: FaultLab) -> Steps:
-    lab.command("forget", "n2", "--force")
+    lab.command("node", "forget", "n2", "--force")
     lab.asked = "n2"
     yield
     lab.stop("n2")
@@ -804,4 +804,4 @@ def worker_node_lacks_a_grant(lab: FaultLab) -> Steps:
     lab.serve(9004, node="w1")
     lab.spawn("cart", [lab.program, "run", *place, "-n", "shop", "--service", "cart", "--service-account", "cart", "--port", "9004"])
     yield
-    lab.command("grant", "w1", "--allow", "shop")
+    lab.command("node", "grant", "w1", "--allow", "shop")

@@ -44,7 +44,7 @@ def same(found, expected):
 
 class FilterMesh(Mesh):
     def __init__(self, program, clang, workers=2, nodes=2, **settings):
-        super().__init__(program, nodes=nodes, start_options=["--workers", str(workers), "--drain", "1s"], reloads=True)
+        super().__init__(program, nodes=nodes, start_options=["--threads", str(workers), "--drain", "1s"], reloads=True)
         self.clang, self.ports, self.front = clang, {}, self.addresses["n1"]
         self.origin = f"{self.front}:{self.listen(self.front, servers.Origin.respond)}"
         library = glob.glob(f"{os.path.dirname(wasmtime.__file__)}/linux-*/_libwasmtime.so")[0]

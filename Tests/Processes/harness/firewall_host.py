@@ -65,7 +65,7 @@ class FirewallHost(shop.Shop):
         return None
 
     def workloads(self) -> list[tuple[str, str]]:
-        return [(one["serviceAccount"], one["health"]) for one in self.host.json("mesh-node workloads -o json")]
+        return [(one["serviceAccount"], one["health"]) for one in self.host.json("mesh-node workload list -o json")]
 
     def restart_units(self) -> None:
         self.host.run(f"""systemctl restart {' '.join(UNITS)}

@@ -73,7 +73,7 @@ class Node:
         joining = [] if (self.home / "cluster.json").exists() else ["--token", f"@{self.token}", "--address", self.address]
         with self.log.open("ab") as log:
             self.process = subprocess.Popen(
-                self.arguments("start", "--workers", "1", *joining), cwd=self.home, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+                self.arguments("start", "--threads", "1", *joining), cwd=self.home, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
     def ask(self, path: str, body: Any = None) -> Any:
         """None while the node gives no answer."""
@@ -195,7 +195,7 @@ class Fleet:
         self.nodes = [Node(self, number) for number in range(FOUNDERS)]
         listed = [{"name": node.name, "address": node.address} for node in self.nodes]
         (self.directory / "cluster.json").write_text(json.dumps({"cluster": "fleet", "accessLog": "off", "nodes": listed}))
-        self.nodes[0].command("init")
+        self.nodes[0].command("cluster", "init")
         self.start(self.nodes)
 
     def start(self, nodes: list[Node]) -> None:

@@ -129,7 +129,7 @@ class Galera(shop.Shop):
                    "three members are in step", 240)
 
     def await_workloads(self) -> None:
-        eventually(lambda: [one["health"] for one in self.store.json("mesh-node workloads -o json") if one.get("service") == "mariadb"] == ["healthy"] * 3,
+        eventually(lambda: [one["health"] for one in self.store.json("mesh-node workload list -o json") if one.get("service") == "mariadb"] == ["healthy"] * 3,
                    "three workloads are healthy", 90)
 
     @contextlib.contextmanager

@@ -135,7 +135,7 @@ class Response:
 
 class GuardLab(Mesh):
     def __init__(self, program: str) -> None:
-        super().__init__(program, nodes=2, start_options=["--workers", "1"], reloads=True)
+        super().__init__(program, nodes=2, start_options=["--threads", "1"], reloads=True)
         self.connections: dict[int, http.client.HTTPConnection] = {}
         self.marks: int = 0
         os.environ["SWIFT_BACKTRACE"] = "enable=no"
@@ -146,7 +146,7 @@ class GuardLab(Mesh):
             self.servers.append(Server((self.address, port), functools.partial(respond, service)))
             self.spawn(f"run-{port}", self.command_line("n1", "run", "--service", service, "--version", version, "--port", str(port),
                                                         "--service-port", "80", "-n", namespace))
-        self.command("kubeconfig", "--file", path := f"{self.directory}/shop.kubeconfig", "--namespace", "shop", "--user", "kim", "--role", "admin")
+        self.command("cluster", "kubeconfig", "--file", path := f"{self.directory}/shop.kubeconfig", "--namespace", "shop", "--user", "kim", "--role", "admin")
         self.team: API = API(path)
         self.await_applications()
 

@@ -156,7 +156,7 @@ def slow_lines(senders: list[Place], bytes_per_second: int):
 
 class Lab(Mesh):
     def __init__(self, program: str, **limits: int) -> None:
-        super().__init__(program, start_options=["--workers", "1"], reloads=True, limits=limits)
+        super().__init__(program, start_options=["--threads", "1"], reloads=True, limits=limits)
         self.ports = itertools.count(9000)
         names = ",".join(f"IP:{address}" for address in self.addresses.values())
         self.certificate, self.key = self.make_certificate("server", "/CN=peer", f"subjectAltName={names}")

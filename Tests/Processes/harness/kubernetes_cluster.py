@@ -14,13 +14,13 @@ PAGES = {"text-black-500": "v2", "flex gap-x-1 text-red-500": "v3", "Ratings ser
 
 class Cluster(Mesh):
     def __init__(self, program):
-        super().__init__(program, nodes=3, start_options=["--workers", "1"])
+        super().__init__(program, nodes=3, start_options=["--threads", "1"])
         self.numbers = itertools.count()
         self.gateway = f"{self.addresses['n1']}:8080"
 
     def kubeconfig(self, *options, node="n1"):
         path = f"{self.directory}/{next(self.numbers)}.kubeconfig"
-        self.command("kubeconfig", "--file", path, *options, node=node)
+        self.command("cluster", "kubeconfig", "--file", path, *options, node=node)
         return path
 
     def api(self, *options, node="n1"):

@@ -44,7 +44,7 @@ class LastingLab(Mesh):
     FORWARDS: dict[str, int] = {"pg": 15430, "db": 15431, "db-replicas": 15432, "web": 15433}
 
     def __init__(self, program: str, nodes: int = 2) -> None:
-        super().__init__(program, nodes=nodes, start_options=["--workers", "1"], reloads=True)
+        super().__init__(program, nodes=nodes, start_options=["--threads", "1"], reloads=True)
         self.sessions: list[Session] = []
         self.replaced: list[int] = []
         self.primary: str = "n2"
@@ -92,7 +92,7 @@ class LastingLab(Mesh):
 
     def reload(self, node: str, *options: str) -> int:
         """Returns the process that was replaced. Until that has reported, other nodes may still open sessions through it."""
-        self.replaced.append(old := self.json("reload", *options, node=node)["previousProcess"])
+        self.replaced.append(old := self.json("node", "reload", *options, node=node)["previousProcess"])
         eventually(lambda: has_ended(old) or self.old_processes(node).get(old) is not None, "the old process takes no new session", 120)
         return old
 

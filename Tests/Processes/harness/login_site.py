@@ -94,7 +94,7 @@ class TokenRelay(Server):
 
 class LoginMesh(Mesh):
     def __init__(self, program: str) -> None:
-        super().__init__(program, nodes=3, gateways=("n1", "n2", "n3"), start_options=["--workers", "2"], reloads=True)
+        super().__init__(program, nodes=3, gateways=("n1", "n2", "n3"), start_options=["--threads", "2"], reloads=True)
         self.network: str = self.addresses["n1"].rsplit(".", 1)[0]
         self.gateways: list[str] = list(self.addresses.values())
         callbacks = [url(host, "/oauth2/callback") for host in OIDC_HOSTS] + [f"http://{self.network}.200:4180/oauth2/callback"]

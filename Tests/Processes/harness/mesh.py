@@ -242,7 +242,7 @@ class Mesh:
         return self.spawn(name, [*self.prefix(name), *self.command_line(name, "start", *self.start_options, *options)])
 
     def start(self):
-        self.command("init")
+        self.command("cluster", "init")
         for name in self.addresses:
             self.start_node(name)
         eventually(lambda: all(self.is_ready(name) for name in self.addresses), "nodes are ready", 120)

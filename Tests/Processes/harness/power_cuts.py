@@ -33,7 +33,7 @@ class PoweredNode(Mesh):
         self.damaged: set[str] = set()
         for name in ("logs", "synced"):
             (self.folder / name).mkdir()
-        self.command("init")
+        self.command("cluster", "init")
         self.secret = self.folder / ".mesh/join-secret"
 
     @property

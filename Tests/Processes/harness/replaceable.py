@@ -23,7 +23,7 @@ class ReplaceableMesh(Mesh):
 
     def start_node(self, name):
         program = f"{self.directory}/mesh-node-{name}"
-        return self.spawn(name, [program, "start", "--config", self.cluster_file, "--node", name, "--workers", "2"])
+        return self.spawn(name, [program, "start", "--config", self.cluster_file, "--node", name, "--threads", "2"])
 
     def stop_node(self, node):
         os.kill(pid := self.pid(node), signal.SIGTERM)

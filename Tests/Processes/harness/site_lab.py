@@ -42,7 +42,7 @@ class SiteMesh(Mesh):
     """Its nodes are n1, n2, … in every site."""
 
     def __init__(self, program, internet, name, nodes=1, listening=(), dialling=(), delay=0.02, **settings):
-        super().__init__(program, nodes=nodes, gateways=(), start_options=("--workers", "1"), network=PRIVATE, reloads=True)
+        super().__init__(program, nodes=nodes, gateways=(), start_options=("--threads", "1"), network=PRIVATE, reloads=True)
         self.name, self.network = name, Network(internet, name, nodes, delay)
         with self.editing() as file:
             file.update({"cluster": name, "trustDomain": f"{name}.example", "config": [], **settings})
@@ -59,7 +59,7 @@ class SiteMesh(Mesh):
         return ["nsenter", f"--net=/run/netns/{self.host(node)}"]
 
     def logs(self):
-        return f"======== {self.name}\n{self.command('sites', check=False)}{super().logs()}"
+        return f"======== {self.name}\n{self.command('site', 'list', check=False)}{super().logs()}"
 
     def refusal(self, *arguments):
         done = self.attempt(*arguments)
@@ -68,7 +68,7 @@ class SiteMesh(Mesh):
 
     def view(self, other, node="n1"):
         with contextlib.suppress(RuntimeError):
-            return next((site for site in self.json("sites", node=node)["sites"] if site["name"] == other.name), {})
+            return next((site for site in self.json("site", "list", node=node)["sites"] if site["name"] == other.name), {})
         return {}
 
     def await_borders(self, other, count):
@@ -94,7 +94,7 @@ class SiteMesh(Mesh):
         process = self.run(service, f"http={port}", [sys.executable, APPLICATION, f"{self.name}/{node}", str(port)], node,
                            ["--service-port", "80", "--port", f"tcp={port + 1}", "--service-account", service, *options])
         eventually(lambda: all(any((item.get("service"), item["node"], item["health"]) == (service, node, "healthy")
-                                   for item in self.json("workloads", node=asked)) for asked in self.addresses), f"{service} runs", 60)
+                                   for item in self.json("workload", "list", node=asked)) for asked in self.addresses), f"{service} runs", 60)
         return process
 
     def client(self, node="n1", account="client"):

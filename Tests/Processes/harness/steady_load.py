@@ -88,6 +88,6 @@ def observed_during_reloads(mesh, nodes, observe):
     """Calls `observe` again and again while the nodes are reloaded in turn. Returns how often it gave each result."""
     with Load(observe, pause=0.005) as load:
         for node in nodes:
-            mesh.command("reload", "--drain", "5s", node=node, timeout=200)
+            mesh.command("node", "reload", "--drain", "5s", node=node, timeout=200)
             load.advance(20)
     return collections.Counter(load.results)

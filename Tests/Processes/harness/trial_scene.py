@@ -44,7 +44,7 @@ spec:
 
 class Scene(Mesh):
     def __init__(self, program: str, nodes: int = 3, gateways: tuple[str, ...] = ()) -> None:
-        super().__init__(program, nodes, gateways=gateways, start_options=("--workers", "1"))
+        super().__init__(program, nodes, gateways=gateways, start_options=("--threads", "1"))
         self.files: int = 0
         self.write_config("web.yaml", SERVICE)
 

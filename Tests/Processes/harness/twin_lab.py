@@ -237,7 +237,7 @@ class TwinLab(TwoHosts):
     def change_job(self, service: str, step: str) -> None:
         """Starts, stops or crashes a workload on n2, or runs one that fails before it listens. Returns when n1 knows."""
         def is_healthy() -> bool:
-            return any(one.get("service") == service and one["health"] == "healthy" for one in self.json("workloads"))
+            return any(one.get("service") == service and one["health"] == "healthy" for one in self.json("workload", "list"))
 
         if step == "start":
             self.run(service, JOB_PORT, ["sh", "-c", f"echo $$ >job.pid; exec {sys.executable} -m http.server {JOB_PORT}"], "n2", ["--protocol", "http"])

@@ -107,7 +107,7 @@ class Twins:
         """What the commands of the two releases say while the workload of a routed service comes and goes."""
         def look(_: list[Difference], pause: float) -> list[Difference]:
             time.sleep(pause)
-            commands = [["services"], ["workloads"], ["describe", "service", service], ["analyze"], ["top"], ["apply", "--dry-run", "--strict", "-f", "-"]]
+            commands = [["services"], ["workload", "list"], ["describe", "service", service], ["analyze"], ["top"], ["apply", "--dry-run", "--strict", "-f", "-"]]
             found = self._compare_commands(*commands, stdin=stream(document("VirtualService", "new", route | {"hosts": ["new.test"]})))
             return [one for one in found if not judge.is_allowed(one, Case([], []))]
 

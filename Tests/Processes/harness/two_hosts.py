@@ -61,7 +61,7 @@ def open_tunnel(connection: socket.socket, authority: str) -> tuple[int, str]:
 
 class TwoHosts(Mesh):
     def __init__(self, program: str, **options: object) -> None:
-        super().__init__(program, start_options=["--workers", "1"], network=NETWORK, **options)
+        super().__init__(program, start_options=["--threads", "1"], network=NETWORK, **options)
         self.prefixes = {node: ["nsenter", f"--net=/run/netns/{node}"] for node in self.addresses}
         self.asked_names: list[str] = []
 

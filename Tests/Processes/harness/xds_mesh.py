@@ -40,7 +40,7 @@ def becomes(read, wanted, what="", seconds=30):
 
 class XDSMesh(Mesh):
     def __init__(self, program, nodes):
-        super().__init__(program, nodes=nodes, start_options=["--workers", "1"], reloads=True)
+        super().__init__(program, nodes=nodes, start_options=["--threads", "1"], reloads=True)
         self.places = {}
         [library] = glob.glob(f"{os.path.dirname(wasmtime.__file__)}/linux-*/_libwasmtime.so")
         self.configure(wasmtimeLibrary=library)

@@ -419,7 +419,7 @@ def test_retry_after_outlasts_a_change(door):
 
 @pytest.mark.step
 def test_kubernetes_api(door):
-    door.command("kubeconfig", "--embed", "--file", "admin.kubeconfig", node="n2")
+    door.command("cluster", "kubeconfig", "--embed", "--file", "admin.kubeconfig", node="n2")
     api, path = API(f"{door.directory}/admin.kubeconfig"), CERTIFICATES.format("default")
     api("POST", path, {"apiVersion": "cert-manager.io/v1", "kind": "Certificate", "metadata": {"name": "api"}, "spec": {
         "secretName": "api", "dnsNames": [f"api.{ZONE}"], "issuerRef": {"kind": "ClusterIssuer", "name": "pebble"}}})
@@ -431,7 +431,7 @@ def test_kubernetes_api(door):
 
 @pytest.mark.step
 def test_a_team_proves_no_name_at_the_shared_gateway(door):
-    door.command("kubeconfig", "--embed", "--file", "team.kubeconfig", "--role", "admin", "--namespace", "team", node="n2")
+    door.command("cluster", "kubeconfig", "--embed", "--file", "team.kubeconfig", "--role", "admin", "--namespace", "team", node="n2")
     output = door.store(door.issuer("own", namespace="team"), certificate("borrowed", namespace="team"),
                         certificate("own", "own", namespace="team", kind="Issuer"))
     assert "ClusterIssuer orders nothing" in output and "not the team's" in door.report("borrowed")["problem"]

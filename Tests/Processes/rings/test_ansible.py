@@ -158,7 +158,7 @@ def test_a_worker_node_joins_and_a_closed_port_fails_the_run(lab):
     newcomer = lab.hosts[3]
     newcomer.run("systemctl stop mesh-bookinfo; apt-get purge -y mesh-node; systemctl start firewalld")
     for name in ("n1", "n4"):
-        eventually(lambda: lab.hosts[1].run(f"mesh-node forget {name}", check=False).returncode == 0, f"{name} is forgotten", 180)
+        eventually(lambda: lab.hosts[1].run(f"mesh-node node forget {name}", check=False).returncode == 0, f"{name} is forgotten", 180)
     worker = json.dumps({"mesh_node_name": "w4", "mesh_node_worker_for": ["shop"], "mesh_node_open_firewalld": False})
     assert "w4 cannot be reached from" in play(lab, 4, f"--limit n4 -e '{worker}'", "mesh", succeeds=False)[0]
     assert newcomer.ask("status")["allow"] == ["shop"]

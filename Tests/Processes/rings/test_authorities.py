@@ -108,7 +108,7 @@ def test_boulder_answers_equal_orders_with_the_open_one(door):
     door.store(*(certificate("same", namespace=f"team-{number}") for number in range(4)))
 
     def reports():
-        return [each for each in door.json("certificates", "--acme") if each["name"] == "same"]
+        return [each for each in door.json("cert", "list", "--acme") if each["name"] == "same"]
 
     eventually(lambda: sum(each["ready"] or each["failures"] > 0 for each in reports()) == 4, "all have an outcome", 180)
     assert all(each["ready"] for each in reports()) and signed(door) == before + 4

@@ -489,7 +489,7 @@ def test_calls_wake_socket_activated_services(lab):
     for _ in range(2):
         assert lab.n1.text(as_unit("web", greeting("invoice", 7100))) == "paid"
         assert lab.n1.json(as_unit("web", greeting("stock", 7101)))["identity"] == "stock"
-    eventually(lambda: "default/stock" in lab.n2.text("mesh-node edges web") and "default/web" in lab.n2.text("mesh-node edges invoice"), "the calls are counted")
+    eventually(lambda: "default/stock" in lab.n2.text("mesh-node top edges web") and "default/web" in lab.n2.text("mesh-node top edges invoice"), "the calls are counted")
     warnings = lab.n2.text("mesh-node detach invoice.socket stock.socket; systemctl stop invoice.socket stock.socket")
     assert "its callers are default/web" in warnings and "it has called default/web" in warnings, warnings
 
@@ -500,7 +500,7 @@ def test_timers_need_no_port_and_keep_their_shares(lab):
                  f"StandardOutput=file:/run/report\nExecStart={CURL} web:8000\n")
     lab.n2.run("systemctl start report1.0.timer; mesh-node attach report1.0.timer --service-account report --now")
     assert lab.n2.json("systemctl start report1.0.service; cat /run/report")["identity"] == "report"
-    eventually(lambda: lab.n1.succeeds("mesh-node workloads | grep 'report1-0-v1 .* healthy'"), "the workload is healthy between two runs")
+    eventually(lambda: lab.n1.succeeds("mesh-node workload list | grep 'report1-0-v1 .* healthy'"), "the workload is healthy between two runs")
     assert lab.n2.text("systemctl show -P CPUWeight,IOWeight,MemoryLow system-mesh_report1.0.slice").split() == ["20", "30", "1048576"]
     lab.n2.run("mesh-node detach report1.0.timer; systemctl stop report1.0.timer")
 
@@ -564,7 +564,7 @@ def assert_only_the_outsider_stays_anonymous(lab):
     forecast = lab.n1.json(f"echo '{strict}' | mesh-node apply --dry-run -f - -o json 2>/dev/null")["recordedCalls"]
     paths = {part: {line["path"] for line in forecast[part]} & {"/early", "/outsider"} for part in ("earlier", "refused")}
     assert paths == {"earlier": {"/early"}, "refused": {"/outsider"}}, forecast
-    eventually(lambda: "outside/unknown" in lab.n1.text("mesh-node edges api"), "edges shows the callers without an identity")
+    eventually(lambda: "outside/unknown" in lab.n1.text("mesh-node top edges api"), "edges shows the callers without an identity")
 
 
 def test_adopt_attaches_what_it_has_planned(lab):

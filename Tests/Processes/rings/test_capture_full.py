@@ -195,7 +195,7 @@ def test_the_container_of_the_daemon_set(lab):
     capabilities = " ".join(f"CAP_{name}" for name in container["securityContext"]["capabilities"]["add"])
     environment = " ".join(f"{entry['name']}={entry['value']}" for entry in container["env"])
     confined = f"systemd-run -q -p 'CapabilityBoundingSet={capabilities}' -p ProtectSystem=strict -p ReadWritePaths={paths['data']} env {environment}"
-    host.run(f"""install -d -o root {paths['data']}; {environment} mesh-node init
+    host.run(f"""install -d -o root {paths['data']}; {environment} mesh-node cluster init
         cd {paths['secret']}; mv join-secret ..data; chmod 400 ..data; ln -s ..data join-secret; {confined} {shlex.join(container['command'])}""")
     for probe in (container["livenessProbe"]["httpGet"], container["readinessProbe"]["httpGet"]):
         eventually(lambda: outside_tries(f"{address}:{probe['port']}{probe['path']}").returncode == 0, probe["path"], 60)

@@ -1,4 +1,4 @@
-"""The released spellings, the pages that are made of the help, kubectl's habits, and the mistakes of the first hour."""
+"""The spellings of commands, the pages that are made of the help, kubectl's habits, and the mistakes of the first hour."""
 
 import json
 import os
@@ -41,13 +41,12 @@ def test_each_command_has_a_man_page(mesh_node: str, tmp_path: pathlib.Path) -> 
         assert set(found) >= sections | {"NAME", "SYNOPSIS", "DESCRIPTION", "SEE ALSO"}
 
 
-@pytest.mark.parametrize(("spelling", "released"), [
-    ("workload list", "workloads"), ("get -n default pods", "workloads -n default"), ("site list", "sites"), ("top edges", "edges"),
-    ("cluster -n default export", "export -n default"), ("cert list --acme", "certificates --acme"), ("node forget none", "forget none"),
-    ("describe vs/bookinfo", "get vs bookinfo"), ("describe vs none", "get vs none"), ("describe pods", "workloads")])
-def test_two_spellings_give_one_result(mesh: Mesh, spelling: str, released: str) -> None:
-    new, old = (mesh.attempt(*line.split(), "-o", "json") for line in (spelling, released))
-    assert (new.returncode, new.stdout, new.stderr) == (old.returncode, old.stdout, old.stderr) and new.returncode != 2
+@pytest.mark.parametrize(("spelling", "usual"), [
+    ("get -n default pods", "workload list -n default"), ("cluster -n default export", "cluster export -n default"),
+    ("describe vs/bookinfo", "get vs bookinfo"), ("describe vs none", "get vs none"), ("describe pods", "workload list")])
+def test_two_spellings_give_one_result(mesh: Mesh, spelling: str, usual: str) -> None:
+    one, other = (mesh.attempt(*line.split(), "-o", "json") for line in (spelling, usual))
+    assert (one.returncode, one.stdout, one.stderr) == (other.returncode, other.stdout, other.stderr) and one.returncode != 2
 
 
 def test_habits_of_kubectl_do_the_job(mesh: Mesh) -> None:
@@ -85,9 +84,9 @@ def test_a_leftover_file_does_not_hide_the_installed_node(mesh: Mesh, own_host: 
 
     assert "neither ./cluster.json nor /etc/mesh/cluster.json" in beside(tmp_path, tmp_path, "members").stderr
     shutil.copy(ROOT / "cluster.json", tmp_path)
-    cases = [(mesh.directory, tmp_path, "members", "/etc/mesh"), (tmp_path, mesh.directory, "members", "."), (mesh.directory, tmp_path, "init", ".")]
+    cases = [(mesh.directory, tmp_path, "members", "/etc/mesh"), (tmp_path, mesh.directory, "members", "."), (mesh.directory, tmp_path, "cluster init", ".")]
     for installed, folder, command, chosen in cases:
-        done = beside(installed, folder, command)
+        done = beside(installed, folder, *command.split())
         assert done.returncode == 0 and done.stderr.count(f"note: using {chosen}/cluster.json") == 1, done
     assert beside(mesh.directory, tmp_path, "cluster", "backup", "mesh.backup").returncode == 0
     for line in "stop", "delete vs bookinfo", "node drain", "node leave", "rollback 1", f"apply -f {ROOT}/Sources/BookinfoDemo/Config":
@@ -97,9 +96,9 @@ def test_a_leftover_file_does_not_hide_the_installed_node(mesh: Mesh, own_host: 
 
 
 @pytest.mark.parametrize("line", ["token list --ttl 1h", "gateway --port 80", "config routes --subset v1"])
-def test_an_option_of_another_subcommand_is_named_and_fails_no_script(mesh: Mesh, line: str) -> None:
+def test_an_option_of_another_subcommand_is_refused(mesh: Mesh, line: str) -> None:
     done = mesh.attempt(*line.split())
-    assert done.returncode == 0 and f"has no option {line.split()[-2]}, so it is ignored" in done.stderr, done
+    assert done.returncode == 2 and f"has no option {line.split()[-2]}\n" in done.stderr, done
 
 
 def test_a_missing_sudo_is_named(mesh: Mesh, own_host: None) -> None:

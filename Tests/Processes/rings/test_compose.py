@@ -140,7 +140,7 @@ def test_a_port_is_guarded_as_it_opens_and_a_service_can_be_left_out(site):
     assert not host.succeeds(f"curl -sm 60 {address}:7000")
     answers = host.reach("blog-api-1", name="db:7000", address=f"{address}:7000")
     assert all(answer.endswith("404 Not Found") for answer in answers.values()), answers
-    assert "7000" not in host.text("mesh-node workloads -n blog")
+    assert "7000" not in host.text("mesh-node workload list -n blog")
     host.run("mesh-node policy lift -n blog; mesh-node attach --compose blog --except db")
     assert host.reach("blog-api-1", db="db:6379") == {"db": "+PONG"}
     host.compose("blog", "down")
@@ -177,7 +177,7 @@ def test_the_engines_health_chooses_among_replicas(site):
     host = site.front
     host.run("docker exec shop-api-1 rm /tmp/ready")
     eventually(lambda: host.workloads("shop")["shop-api-1"] == "unhealthy", "it is out of service", 120)
-    assert "engine says that it is unhealthy" in host.text("mesh-node workloads")
+    assert "engine says that it is unhealthy" in host.text("mesh-node workload list")
     host.run("systemctl reload mesh-node")
     assert len({host.json(f"docker exec shop-web-1 {CURL} api:8000")["at"] for _ in range(6)}) == 1
     host.run("docker exec shop-api-2 rm /tmp/ready")
@@ -192,7 +192,7 @@ def test_the_runtime_captures_the_first_call(site, timed):
     host = site.front
     started = host.text("docker inspect -f '{{.State.StartedAt}}' shop-db-1")
     assert "start without the mesh's runtime" in host.run("mesh-node check", check=False).stdout
-    said = host.text("mesh-node container-runtime install")
+    said = host.text("mesh-node workload container-runtime install")
     host.run(WITH_HOST_GATEWAY)
     if host.is_spoilt_by_reload():
         assert "systemctl restart docker" in said and host.text(DEFAULT_RUNTIME) == "runc"
@@ -314,7 +314,7 @@ def test_containers_start_without_the_node_and_without_the_package(site):
     host.run(WITH_HOST_GATEWAY)
     if host.is_spoilt_by_reload():
         assert "systemctl restart docker" in said
-        said = host.text("systemctl restart docker; mesh-node container-runtime remove")
+        said = host.text("systemctl restart docker; mesh-node workload container-runtime remove")
     assert "mesh-runc stays for" in said and host.text(DEFAULT_RUNTIME) == "runc"
     host.run("dpkg --purge mesh-node")
     # Not api: soon after its own restart, Docker 28 can lose track of a stopped container with frequent health checks, even without the mesh.

@@ -82,7 +82,7 @@ def status_at(mesh, host, port, context=None):
 
 
 def health(mesh, service):
-    return sorted(one["health"] for one in mesh.json("workloads") if one.get("service") == service)
+    return sorted(one["health"] for one in mesh.json("workload", "list") if one.get("service") == service)
 
 
 def start(mesh, service, name):
@@ -90,7 +90,7 @@ def start(mesh, service, name):
     options = ["--address", "127.0.0.1", "--service-port", "9000", "--name", name]
     supervisor = mesh.run(service, port, ["sh", "-c", SERVER.format(f"{mesh.directory}/{name}", port)], options=options)
     mesh.processes[name] = supervisor
-    eventually(lambda: any(one["name"] == name and one["health"] == "healthy" for one in mesh.json("workloads")), f"{name} is healthy")
+    eventually(lambda: any(one["name"] == name and one["health"] == "healthy" for one in mesh.json("workload", "list")), f"{name} is healthy")
 
 
 def crash(mesh, name):
@@ -152,7 +152,7 @@ def test_a_crash_stays_listed_until_the_workload_is_replaced_or_withdrawn(mesh):
     eventually(lambda: health(mesh, "pair") == ["crashed"] * 2, "both are listed")
     mesh.command("workload", "withdraw", "pair-e", node="n2")
     eventually(lambda: health(mesh, "pair") == ["crashed"], "it is withdrawn")
-    mesh.command("services", "forget", "pair")
+    mesh.command("services", "node", "forget", "pair")
     eventually(lambda: health(mesh, "pair") == [], "its service is forgotten")
 
 

@@ -141,7 +141,7 @@ def test_the_port_stays_when_the_files_are_applied(demo, run):
 @pytest.mark.step
 def test_the_screen_follows_a_reload(demo, folder, run):
     before = demo.shows(r"^n3 +(\d+)")[1]
-    assert run("reload", "--node", "n3").returncode == 0
+    assert run("node", "reload", "--node", "n3").returncode == 0
     demo.shows(rf"^n3 +(?!{before} )\d+ +alive")
 
 
@@ -223,7 +223,7 @@ def test_bookinfo_runs_on_nodes_that_run_already_and_shares_no_port(mesh_node):
                    "http: [{directResponse: {status: 204}}]}}")
         with Terminal(["env", "MESH_NODE=n2", *command, "--port", "8383"], mesh.directory) as demo:
             demo.shows("^the page is served")
-            assert {workload["node"] for workload in mesh.json("workloads") if workload["namespace"] == "default"} == {"n2"}
+            assert {workload["node"] for workload in mesh.json("workload", "list") if workload["namespace"] == "default"} == {"n2"}
             assert "with port 8383" in refusal("--port", "8484", "--node", "n1")
             demo.press("q")
             clean_up = eventually(lambda: re.search(r"mesh-node (delete .*)\n", demo.output.decode(errors="replace")), "the demo says how to clean up", SECONDS)
@@ -231,7 +231,7 @@ def test_bookinfo_runs_on_nodes_that_run_already_and_shares_no_port(mesh_node):
             assert "bookinfo-gateway" in deleted and "virtualservice/ratings" not in deleted, deleted
         with socket.create_server((mesh.addresses["n1"], 9080)), Terminal([*command, "--port", "8484"], mesh.directory) as demo:
             demo.shows(r"^Pages +[1-9]\d* pages, 0 failed")
-            assert sum(workload["health"] == "healthy" and workload["namespace"] == "default" for workload in mesh.json("workloads")) == 12
+            assert sum(workload["health"] == "healthy" and workload["namespace"] == "default" for workload in mesh.json("workload", "list")) == 12
             assert "Bookinfo runs on node" in refusal()
             mesh.kill("n2")
             demo.shows(r"^n2 .* dead")

@@ -20,7 +20,7 @@ def mesh(mesh_node, own_host, pytestconfig):
     with Hosts(mesh_node, hosts) as mesh:
         for node in founders:
             mesh.write_file(node, founders)
-        mesh.said("init", node="b1")
+        mesh.said("cluster", "init", node="b1")
         mesh.watch_gossip("b3", [v4(11), v4(12)])
         mesh.watch_gossip("b4", [v6(11), v6(12)])
         for node in founders:
@@ -64,7 +64,7 @@ def test_nodes_and_gateways_of_the_kubernetes_api_have_the_second_address(mesh):
     def status(path):
         return json.loads(mesh.on("b1", "curl", "-sSk", "--noproxy", "*", "--cert", "kubeconfig.pem", f"https://{api.server}{path}"))["status"]
 
-    mesh.said("kubeconfig", "--embed", "--file", "kubeconfig", node="b1")
+    mesh.said("cluster", "kubeconfig", "--embed", "--file", "kubeconfig", node="b1")
     api, version = API(f"{mesh.directory}/kubeconfig"), "gateway.networking.k8s.io/v1"
     mesh.apply(document("Gateway", "both", {"gatewayClassName": "istio", "listeners": [{"name": "web", "port": 8083, "protocol": "HTTP"}]}, version=version), node="b1")
     shows(lambda: status("/api/v1/nodes/b1"), v6(11))

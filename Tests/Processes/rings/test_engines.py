@@ -62,7 +62,7 @@ def test_a_label_exposes_a_host_once_there_is_an_issuer(site):
     assert "wiki is not exposed as wiki.example" in host.run("mesh-node check", check=False).stdout
     host.run("mesh-node expose wiki first.example -n wiki --acme https://127.0.0.1:9/directory --no-wait")
     eventually(lambda: "attached_container" not in site.back.problems(), "top is silent", 120)
-    assert "wiki.example" in host.text("mesh-node certificates --acme") and "wiki.example" in host.text("mesh-node get httproutes -n wiki -o yaml")
+    assert "wiki.example" in host.text("mesh-node cert list --acme") and "wiki.example" in host.text("mesh-node get httproutes -n wiki -o yaml")
     host.run(f"{WIKI} down; mesh-node detach --compose wiki")
 
 
@@ -267,7 +267,7 @@ def test_the_only_replica_gets_calls_though_unhealthy_and_a_project_can_fail_clo
 
 def test_containers_start_without_the_package(site):
     host = site.front
-    assert "mesh-node.json is removed" in host.text("mesh-node container-runtime remove")
-    host.run(f"mesh-node container-runtime install; dpkg --remove mesh-node; podman {RUN} --rm base true")
+    assert "mesh-node.json is removed" in host.text("mesh-node workload container-runtime remove")
+    host.run(f"mesh-node workload container-runtime install; dpkg --remove mesh-node; podman {RUN} --rm base true")
     assert "Docker keeps the runtime" in host.text("dpkg --purge mesh-node")
     host.run(f"podman {RUN} --rm base true")

@@ -180,7 +180,7 @@ def test_the_only_voter_leaves_no_node_behind_that_has_just_rejoined(mesh_node: 
 
 def test_a_new_cluster_says_that_it_waits_for_its_founders(mesh_node: str) -> None:
     with Mesh(mesh_node, nodes=3, config=[]) as mesh:
-        mesh.command("init")
+        mesh.command("cluster", "init")
         for node in "n1", "n2":
             mesh.start_node(node)
         eventually(lambda: '"n2"' in mesh.command("members", "-o", "json", check=False), "n1 sees n2", 120)

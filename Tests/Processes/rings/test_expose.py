@@ -208,7 +208,7 @@ def test_a_second_run_tries_an_authority_that_was_out_of_reach(door):
 def test_a_certificate_is_kept_in_files(door):
     folder, host = Path(door.directory, "mail"), f"mail.{ZONE}"
     door.apply(OF_ISTIO)
-    run = ("keep-certificate", host, "--directory", str(folder), "--issuer", "pebble", "--run", "test -e works && echo >>reloads")
+    run = ("cert", "keep", host, "--directory", str(folder), "--issuer", "pebble", "--run", "test -e works && echo >>reloads")
     assert door.outcome(*run, "--once")[0] == 1
     door.write("works", "")
     assert "ran test" in door.command(*run, "--once") and "up to date" in door.command(*run, "--once")
@@ -227,7 +227,7 @@ def test_a_certificate_is_kept_in_files(door):
 
 def test_kept_files_keep_their_rights_and_nothing_holds_up_a_renewal(door):
     folder, victim = Path(door.directory, "shared"), Path(door.write("victim", "untouched"))
-    key, run = folder / "privkey.pem", ("keep-certificate", f"files.{ZONE}", "--directory", str(folder), "--issuer", "pebble", "--once")
+    key, run = folder / "privkey.pem", ("cert", "keep", f"files.{ZONE}", "--directory", str(folder), "--issuer", "pebble", "--once")
     door.apply(OF_ISTIO)
     folder.mkdir()
     for name in ("fullchain.pem", ".changed"):
@@ -265,9 +265,9 @@ def test_mistakes_are_named_and_change_nothing(door, arguments, code, words):
 
 
 def test_a_hardened_cluster_exposes_a_program_on_loopback(door):
-    door.command("harden", "--yes")
+    door.command("cluster", "harden", "--yes")
     try:
         assert "leads to 127.0.0.1:8000" in door.command("expose", "127.0.0.1:8000", f"hard.{ZONE}", "--issuer", "pebble")
         door.command("expose", "--remove", f"hard.{ZONE}")
     finally:
-        door.command("harden", "--undo")
+        door.command("cluster", "harden", "--undo")

@@ -271,7 +271,7 @@ def test_a_certificate_for_another_name_is_reported(lab):
     assert words in lab.apply({**made("Secret", f"default/{name_of(A)}-tls"), "stringData": lab.certificate("other.test")})
     for command in ("analyze", "top", "check"):
         eventually(lambda command=command: words in " ".join(lab.outcome(command)[1].split()), f"{command} names it", 60)
-    assert "other.test" in lab.command("certificates")
+    assert "other.test" in lab.command("cert", "list")
 
 
 def tls_server(**tls):
@@ -305,11 +305,11 @@ def test_a_hardened_cluster_deletes_no_route_from_under_its_login(lab):
     assert lab.expose(f"site {A}")[0] == 0
     lab.apply(*admin_area(A))
     lab.command("delete", "clusterissuer/away")
-    lab.command("harden", "--yes")
+    lab.command("cluster", "harden", "--yes")
     try:
         code, said = lab.outcome("delete", f"httproute/admin-{name_of(A)}")
         assert code == 1 and "this would open" in said and lab.ask(A, A, "/admin", user="lee").status == 401, said
         lab.delete(*admin_area(A))
     finally:
-        lab.command("harden", "--undo")
+        lab.command("cluster", "harden", "--undo")
         lab.apply(ISSUER)

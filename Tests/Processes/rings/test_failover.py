@@ -78,7 +78,7 @@ class Reader(BookinfoHosts):
 
     def await_bookinfo(self):
         def sees_all(host):
-            return sum(workload["health"] == "healthy" and workload["namespace"] == "default" for workload in host.ask("workloads") or []) == 18
+            return sum(workload["health"] == "healthy" and workload["namespace"] == "default" for workload in host.ask("workload list") or []) == 18
 
         eventually(lambda: all(sees_all(host) and host.page_fault() is None for host in self.hosts), "each host serves Bookinfo", 120)
         eventually(lambda: all("the page is served" in host.run("journalctl -b -u terminal").stdout for host in self.hosts), "each demo says so", 120)

@@ -80,7 +80,7 @@ class Door(BookinfoHosts):
         return [host for host in self.hosts if host.is_plugged]
 
     def certificate(self) -> dict[str, Any]:
-        return (self.living()[0].ask("certificates --acme") or [{}])[0]
+        return (self.living()[0].ask("cert list --acme") or [{}])[0]
 
     def await_holder(self, standby: int) -> str:
         def agreed() -> str | None:
@@ -213,7 +213,7 @@ def test_each_host_is_switched_off_in_turn(door: Door, timed: bool, capsys: pyte
 
 def test_a_service_keeps_a_certificate_in_files_through_a_reboot(door: Door) -> None:
     host = door.hosts[1]
-    said = host.run(f"mesh-node keep-certificate {NAME} --directory '/etc/mail tls' --run 'echo \"100%\" $PWD >>/var/lib/reloads' --install").stdout
+    said = host.run(f"mesh-node cert keep {NAME} --directory '/etc/mail tls' --run 'echo \"100%\" $PWD >>/var/lib/reloads' --install").stdout
     assert "keeps the files up to date" in said
     first = host.run("cat '/etc/mail tls/fullchain.pem'; sync").stdout
     host.cut_power()

@@ -79,7 +79,7 @@ class Site(Mesh):
 
 @pytest.fixture(scope="module")
 def site(mesh_node):
-    with Site(mesh_node, nodes=1, start_options=["--workers", "1"]) as site:
+    with Site(mesh_node, nodes=1, start_options=["--threads", "1"]) as site:
         site.start()
         options = ["--address", site.address]
         site.run("web", 9080, [sys.executable, "-m", "http.server", "-b", site.address, "9080"], node="n1", options=options)
@@ -143,7 +143,7 @@ def test_harden_and_analyze_name_a_rule_on_paths_that_another_spelling_evades(si
     rule = "{to: [{operation: {paths: ['/admin*'], ports: ['9080']}}]}"
     with site.applied(authorization(f"selector: {{matchLabels: {{app: web}}}}, action: DENY, rules: [{rule}]"), options=("--wait", "--strict")):
         assert [line["level"] for line in site.json("analyze") if line["code"] == "MESH0016"] == ["info"]
-        assert "DECODE_AND_MERGE_SLASHES" in site.command("harden", check=False)
+        assert "DECODE_AND_MERGE_SLASHES" in site.command("cluster", "harden", check=False)
 
 
 @pytest.mark.parametrize(("spec", "status"), [

@@ -91,7 +91,7 @@ def a_trial(lab, draw, site):
 
 @contextlib.contextmanager
 def a_reload(lab, draw, site):
-    lab.command("reload")
+    lab.command("node", "reload")
     lab.connections.clear()
     lab.await_applications()
     yield

@@ -38,7 +38,7 @@ def await_workloads(host, count):
         listeners = json.loads(status.stdout)["listeners"] if status.stdout.startswith("{") else []
         return len({one["address"].rsplit(":", 1)[1] for one in listeners}) == count + 1
 
-    eventually(is_served, f"the ports of {count} workloads and the mesh port are open", 300)
+    eventually(is_served, f"the ports of {count} workload list and the mesh port are open", 300)
 
 
 def test_a_full_disk_fails_the_reload_and_not_the_node(host):

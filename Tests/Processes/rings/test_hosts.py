@@ -62,7 +62,7 @@ def test_a_node_starts_on_another_address(hosts):
     assert f"so the node runs at {NETWORK}.22" in said and "cannot start" not in said, said
     hosts[1].run("systemctl start mesh-node")
     eventually(lambda: sees(hosts[0], {"n1": f"{NETWORK}.11", "n2": f"{NETWORK}.22"}), "n2 is followed", 60)
-    assert f"does not have {NETWORK}.12" in hosts[1].run("mesh-node status; mesh-node reload").stdout
+    assert f"does not have {NETWORK}.12" in hosts[1].run("mesh-node status; mesh-node node reload").stdout
 
 
 def test_a_running_node_follows_its_host(hosts):
@@ -86,13 +86,13 @@ def test_a_host_behind_nat_is_named(hosts):
 
     eventually(lambda: health(hosts[2]) == ["healthy"], "n3 calls its own workload", 60)
     eventually(lambda: health(hosts[0]) == ["unreachable"], "n1 does not call it healthy", 60)
-    assert [workload["health"] for workload in ask(hosts[0], "workloads")] == ["unreachable"]
+    assert [workload["health"] for workload in ask(hosts[0], "workload list")] == ["unreachable"]
     hosts[2].run("systemctl stop hidden")
 
 
 def test_a_backup_of_a_joined_host_is_restored(hosts):
     first, second = hosts[:2]
-    second.run("mesh-node backup /root/backup; cp /var/lib/mesh/join-secret /root/secret")
+    second.run("mesh-node cluster backup /root/backup; cp /var/lib/mesh/join-secret /root/secret")
     for host in hosts:
         host.run("systemctl stop mesh-node; rm -rf /etc/mesh/cluster.json /var/lib/mesh/n?")
     # The first host keeps the secret of the lost cluster, which must not keep it out of the next.
@@ -109,7 +109,7 @@ def test_a_backup_of_a_joined_host_is_restored(hosts):
 
 def test_restore_as_root_writes_files_that_the_node_reads(hosts):
     hosts[0].run("systemctl stop mesh-node")
-    hosts[1].run("systemctl stop mesh-node; rm -r /var/lib/mesh/n2; mesh-node restore /root/backup; systemctl start mesh-node")
+    hosts[1].run("systemctl stop mesh-node; rm -r /var/lib/mesh/n2; mesh-node cluster restore /root/backup; systemctl start mesh-node")
     eventually(lambda: ask(hosts[1], "status")["ready"], "n2 is ready", 60)
 
 
@@ -117,7 +117,7 @@ def test_a_host_behind_nat_becomes_a_guest_by_one_command(hosts):
     main, laptop = hosts[1], hosts[2]
     address = ask(main, "status")["address"]
     main.run(f"""sed -i 's/"address": "{address}"/&, "border": "{address}:15443"/' /etc/mesh/cluster.json
-        mesh-node reload; mesh-node site domain east.example""")
+        mesh-node node reload; mesh-node site domain east.example""")
     assert "is a guest of" in laptop.run(f"mesh-node join {ask(main, 'site invite anna --guest')['token']}").stdout
     laptop.run("systemctl restart mesh-node")
-    eventually(lambda: [site["state"] for site in ask(laptop, "sites")["sites"]] == ["connected"], "the guest is back", 60)
+    eventually(lambda: [site["state"] for site in ask(laptop, "site list")["sites"]] == ["connected"], "the guest is back", 60)

@@ -132,7 +132,7 @@ def test_downloads_on_a_slow_line_outlast_a_reload(own_lab, peers, line, node):
     with own_lab.serving(peers.go("http-server")) as ways:
         def reload(way):
             if way is ways[MESH]:
-                own_lab.command("reload", node=node)
+                own_lab.command("node", "reload", node=node)
 
         slow = ways[MESH].entrance if node == "n1" else Place(own_lab.addresses["n2"], MESH_PORT)
         with line([ways[DIRECT].entrance, ways[ENVOY].entrance, slow]):

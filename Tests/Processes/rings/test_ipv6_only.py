@@ -16,7 +16,7 @@ def mesh(mesh_node, own_host):
     with Hosts(mesh_node, {f"a{i}": [v6(i)] for i in (1, 2, 3)}) as mesh:
         for node in ("a1", "a2"):
             mesh.write_file(node, {"a1": [v6(1)], "a2": ["FD78:0:0::0002"]})
-        mesh.said("init", node="a1")
+        mesh.said("cluster", "init", node="a1")
         mesh.watch_gossip("a1", [v6(2), v6(3)])
         mesh.start_node("a1")
         mesh.start_node("a2")

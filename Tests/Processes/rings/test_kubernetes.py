@@ -52,11 +52,11 @@ def test_off_unless_asked_for(cluster):
     assert os.stat(cluster.kubeconfig(node="n3")).st_mode & 0o777 == 0o600 and listens(cluster, "n3")
     watch = cluster.api(node="n3").watch("/api/v1/nodes", "")
     next(watch)
-    cluster.command("kubeconfig", "--off", node="n3")
+    cluster.command("cluster", "kubeconfig", "--off", node="n3")
     eventually(lambda: not listens(cluster, "n3"), "the port is closed")
     cluster.api(node="n3")("GET", "/version")
     other = cluster.write("other.kubeconfig", "clusters: []")
-    cluster.command("kubeconfig", "--file", other, check=False)
+    cluster.command("cluster", "kubeconfig", "--file", other, check=False)
     assert Path(other).read_text() == "clusters: []"
 
 
@@ -103,7 +103,7 @@ def test_watches_follow_workloads(cluster):
     assert next(watch)["type"] == "ADDED"
     eventually(lambda: any(one["name"] == "brief" and one.get("address") for one in cluster.json("services")), "it has an address")
     process.terminate()
-    eventually(lambda: cluster.attempt("services", "forget", "brief").returncode == 0, "it is forgotten")
+    eventually(lambda: cluster.attempt("services", "node", "forget", "brief").returncode == 0, "it is forgotten")
     assert any(event["type"] == "DELETED" for event in watch)
 
 

@@ -113,7 +113,7 @@ def test_a_withdrawn_password_ends_a_websocket_of_an_old_process(lab):
     clients = []
     eventually(upgrades, "the WebSocket opens", 60)
     old = lab.reload("n1")
-    lab.command("rotate-join-secret")
+    lab.command("cluster", "rotate-join-secret")
     lab.apply(DENY)
     clients[-1].sendall(b"x")
     assert clients[-1].recv(1) == b"x"
@@ -127,7 +127,7 @@ def test_an_old_process_ends_the_connections_of_a_forgotten_node(three):
     old = three.reload("n2")
     # A frozen process closes nothing itself.
     os.kill(three.pid("n1"), signal.SIGSTOP)
-    eventually(lambda: three.attempt("forget", "n1", "--force", node="n3").returncode == 0, "n1 is forgotten", 120)
+    eventually(lambda: three.attempt("node", "forget", "n1", "--force", node="n3").returncode == 0, "n1 is forgotten", 120)
     eventually(lambda: has_ended(old), "the old process has lost its last connection", 60)
 
 
@@ -138,8 +138,8 @@ def test_a_drain_time_and_a_stop_end_all_earlier_processes(lab):
         sessions.append(lab.session())
         old.append(lab.reload("n2"))
     eventually(lambda: list(lab.old_processes("n2")) == old, "both are listed", 60)
-    assert "would cut no connection" in lab.command("reload", "--dry-run", node="n2")
-    said = lab.attempt("reload", "--drain", "1s", node="n2")
+    assert "would cut no connection" in lab.command("node", "reload", "--dry-run", node="n2")
+    said = lab.attempt("node", "reload", "--drain", "1s", node="n2")
     assert all(f"warning: process {pid} " in said.stderr for pid in old)
     eventually(lambda: all(map(has_ended, old)) and all(map(Session.has_ended, sessions)), "they end", 60)
     lab.session()
@@ -157,7 +157,7 @@ def test_beyond_the_limit_the_oldest_process_ends_and_reload_says_so(lab):
         old.append(lab.reload("n2"))
     eventually(lambda: list(lab.old_processes("n2")) == old, "all are listed", 60)
     sessions.append(lab.session())
-    said = lab.command("reload", "--dry-run", node="n2")
+    said = lab.command("node", "reload", "--dry-run", node="n2")
     assert f"process {old[0]} " in said and f"process {old[1]} " not in said
     lab.reload("n2")
     eventually(lambda: has_ended(old[0]), "the oldest ends", 60)
@@ -224,7 +224,7 @@ def test_requests_and_connections_wait_for_the_only_instance(lab, node):
 
     done = []
     lab.apply(waiting("web", 80, "5m", "http"), waiting("pg", DATABASE_PORT, "5m", "tcp"))
-    eventually(lambda: "client" in lab.command("workloads") and "healthy" in lab.log("client"), "the client has its ports", 60)
+    eventually(lambda: "client" in lab.command("workload", "list") and "healthy" in lab.log("client"), "the client has its ports", 60)
     with concurrent.futures.ThreadPoolExecutor(21) as pool:
         posts, session = [pool.submit(post, number) for number in range(20)], pool.submit(Session, lab.place("pg"))
         eventually(lambda: lab.json("status")["requests"]["active"] == 20, "the requests wait", 60)

@@ -68,8 +68,8 @@ def test_the_race_of_refreshes_beside_oauth2_proxy(site):
 
 
 def test_a_rotation_of_the_gossip_key_and_of_the_join_secret(site):
-    site.command("rotate-gossip-key", timeout=120)
-    site.command("rotate-join-secret", timeout=120)
+    site.command("cluster", "rotate-gossip-key", timeout=120)
+    site.command("cluster", "rotate-join-secret", timeout=120)
     holds(site)
 
 
@@ -98,9 +98,9 @@ def test_a_worker_node_serves_a_login_only_with_a_grant_for_its_namespace(site):
     address, folder = f"{site.network}.9", pathlib.Path(site.directory, "w1")
     folder.mkdir()
     own = ["--config", f"{folder}/cluster.json", "--node", "w1"]
-    site.spawn("w1", [site.program, "start", *own, "--token", token, "--address", address, "--gateway", "--workers", "1"])
+    site.spawn("w1", [site.program, "start", *own, "--token", token, "--address", address, "--gateway", "--threads", "1"])
     eventually(lambda: site.status("shop", address, site.staying) == 500, "the worker node refuses", 60)
-    site.command("grant", "w1", "--allow", "istio-system", "--allow", "default")
+    site.command("node", "grant", "w1", "--allow", "istio-system", "--allow", "default")
     holds(site, address)
     browser = site.logged_in("shop")
     kept = browser.copy()
@@ -111,13 +111,13 @@ def test_a_worker_node_serves_a_login_only_with_a_grant_for_its_namespace(site):
 
 
 def test_a_reload(site):
-    site.command("reload", node="n2", timeout=120)
+    site.command("node", "reload", node="n2", timeout=120)
     holds(site)
 
 
 def test_forgetting_a_node_ends_all_logins(site):
     os.kill(site.pid("n2"), signal.SIGKILL)
-    eventually(lambda: "is forgotten" in site.command("forget", "n2", check=False, timeout=120), "n2 is forgotten", 120)
+    eventually(lambda: "is forgotten" in site.command("node", "forget", "n2", check=False, timeout=120), "n2 is forgotten", 120)
     for gateway in (site.gateways[0], site.gateways[2], f"{site.network}.9"):
         eventually(lambda gateway=gateway: site.status("shop", gateway, site.staying) == 401, "the key has changed")
     site.logged_in("shop")

@@ -123,7 +123,7 @@ def a_copy_never_gets_the_place_of_the_original(lab):
     lab.put("the policy", "n1", DENY)
     lab.await_pages(403)
     lab.kill("n3", "clone")
-    recovery = [lab.program, "recover-quorum", "--yes", "--config", lab.machines.root / "clone/cluster.json", "--node", "n3"]
+    recovery = [lab.program, "cluster", "recover-quorum", "--yes", "--config", lab.machines.root / "clone/cluster.json", "--node", "n3"]
     assert "has shut n3 out" in subprocess.run(recovery, capture_output=True, text=True).stderr
     mark.unlink()
     lab.machines.start_clone("n3")
@@ -148,10 +148,10 @@ def an_original_that_was_cut_off_gets_its_place_back(lab):
 def former_voters_stay_out_after_a_recovery(lab):
     lab.stop("n1")
     lab.put("before", "n2")
-    lab.until(lambda: "nothing to recover" in lab.command("recover-quorum"), "the others have a leader")
-    assert "nothing to recover" in lab.attempt("recover-quorum", "--yes").stderr
+    lab.until(lambda: "nothing to recover" in lab.command("cluster", "recover-quorum"), "the others have a leader")
+    assert "nothing to recover" in lab.attempt("cluster", "recover-quorum", "--yes").stderr
     lab.kill("n2", "n3")
-    assert "no answer from n2, n3" in lab.command("recover-quorum", "--yes")
+    assert "no answer from n2, n3" in lab.command("cluster", "recover-quorum", "--yes")
     lab.restart("n1")
     lab.put("recovered", "n1")
     with lab.cut("n1", "n2", "n3"):
@@ -166,7 +166,7 @@ def former_voters_stay_out_after_a_recovery(lab):
     with lab.cut("n1", "n2"):
         lab.start_node("n2")
         lab.await_top("^error: .*was a voter before", "n2")
-    lab.command("backup", "--local", "stale.backup", node="n2")
+    lab.command("cluster", "backup", "--local", "stale.backup", node="n2")
     assert "was a voter before" in lab.apply(DENY, node="n2", options=("--timeout", "10s"), check=False)
     for node in ("n2", "n3"):
         lab.stop(node)
@@ -210,7 +210,7 @@ def a_recovery_takes_the_newest_state_that_it_can_reach(lab):
         lab.until(lambda: "unseen" in lab.names("n5"), "n5 is ahead of n4")
         lab.kill("n1", "n2")
         lab.stop("n5")
-    assert "n4 runs, and has revision" in lab.until(lambda: lab.command("recover-quorum", "--yes", node="n3"), "n3 recovers")
+    assert "n4 runs, and has revision" in lab.until(lambda: lab.command("cluster", "recover-quorum", "--yes", node="n3"), "n3 recovers")
     lab.restart("n3")
     lab.put("recovered", "n4")
     lab.start_node("n5")
@@ -225,7 +225,7 @@ def of_two_recoveries_one_gives_way(lab):
     lab.kill("n1", "n2", "n3")
     for node in ("n4", "n5"):
         lab.stop(node)
-        lab.command("recover-quorum", "--yes", node=node)
+        lab.command("cluster", "recover-quorum", "--yes", node=node)
     with lab.cut("n4", "n5"):
         for node in ("n4", "n5"):
             lab.restart(node)
@@ -275,7 +275,7 @@ def a_voter_that_has_survived_stays_a_member(lab):
     lab.open()
     lab.kill("n3", "n4", "n5")
     lab.stop("n1")
-    lab.command("recover-quorum", "--yes")
+    lab.command("cluster", "recover-quorum", "--yes")
     lab.restart("n1")
     lab.put("the policy", "n2", DENY)
     lab.await_pages(403, "n1", "n2")
@@ -288,12 +288,12 @@ def the_second_of_two_nodes_recovers_without_a_vote(lab):
     lab.await_top("error: .*recover-quorum", "n2")
     assert "forget" not in lab.attempt("check", node="n2").stdout
     lab.stop("n2")
-    lab.command("recover-quorum", "--yes", node="n2")
+    lab.command("cluster", "recover-quorum", "--yes", node="n2")
     lab.restart("n2")
     lab.put("the policy", "n2", DENY)
     lab.await_pages(403, "n2")
     lab.await_silence("n2")
-    lab.command("forget", "n1", node="n2")
+    lab.command("node", "forget", "n1", node="n2")
 
 
 @case()
@@ -397,10 +397,10 @@ def a_clock_that_is_years_off_is_named_on_both_sides(lab):
 
 @case(is_open=False)
 def a_founder_with_another_secret_is_named(lab):
-    lab.command("init")
+    lab.command("cluster", "init")
     other = pathlib.Path(lab.directory, "other.json")
     other.write_text(json.dumps({**json.loads(pathlib.Path(lab.cluster_file).read_text()), "joinSecretFile": "other-secret"}))
-    subprocess.run([lab.program, "init", "--config", other], check=True, capture_output=True)
+    subprocess.run([lab.program, "cluster", "init", "--config", other], check=True, capture_output=True)
     lab.spawn("n2", [lab.program, "start", "--config", other, "--node", "n2"])
     lab.start_node("n1")
     lab.start_node("n3")

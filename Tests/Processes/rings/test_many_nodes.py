@@ -25,7 +25,7 @@ ASKER: str = "n9"
 
 class ManyNodes(Mesh):
     def __init__(self, program: str) -> None:
-        super().__init__(program, nodes=NODES, gateways=("n12", "n5"), start_options=("--workers", "1"))
+        super().__init__(program, nodes=NODES, gateways=("n12", "n5"), start_options=("--threads", "1"))
         self.changes: int = 0
         self.write_config("account.json", json.dumps({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "web"}}))
 
@@ -44,7 +44,7 @@ class ManyNodes(Mesh):
 
     def start(self) -> None:
         """Four at a time, beside other rings on two cores."""
-        self.command("init")
+        self.command("cluster", "init")
         names = list(self.addresses)
         for first in range(0, NODES, 4):
             for node in names[first:first + 4]:

@@ -133,9 +133,9 @@ def test_a_host_whose_interface_was_down_stands_by_again(hosts):
 def test_a_drain_hands_the_address_over(hosts):
     holder = hosts.settle(*NODES)[SECOND]
     with Watch(hosts) as watch:
-        hosts.said("drain", holder, node=holder)
+        hosts.said("node", "drain", holder, node=holder)
         hosts.await_move(SECOND, holder)
-        hosts.said("undrain", holder, node=holder)
+        hosts.said("node", "undrain", holder, node=holder)
         heir = hosts.settle(*NODES)[SECOND]
     assert not watch.doubled
     assert f"{holder} has handed it over" in hosts.log(heir, 100)
@@ -183,12 +183,12 @@ def test_the_address_of_a_stranger_is_not_taken(hosts, address):
 def test_a_worker_node_needs_a_grant_and_every_node_its_capabilities(hosts):
     needs.programs("setpriv")
     token = re.search(r"mesh1-\S+", hosts.said("token", "create", "--worker", "--allow", "shop", node="n1"))[0]
-    hosts.spawn("n4", [*hosts.prefix("n4"), "setpriv", "--bounding-set=-net_raw", hosts.program, "start", "--node", "n4", "--workers", "1",
+    hosts.spawn("n4", [*hosts.prefix("n4"), "setpriv", "--bounding-set=-net_raw", hosts.program, "start", "--node", "n4", "--threads", "1",
                        "--token", token, "--address", v4(4)])
     shows(lambda: hosts.said("gateway", "add", "own", "-n", "shop", node="n4"), "runs on n4")
     assert "n4" not in str(hosts.holdings("n1"))
     hosts.said("gateway", "remove", "own", "-n", "shop", node="n4")
-    hosts.said("grant", "n4", "--allow", "shop", "--allow", "istio-system", node="n1")
+    hosts.said("node", "grant", "n4", "--allow", "shop", "--allow", "istio-system", node="n1")
     shows(lambda: hosts.said("gateway", "add", "istio-ingressgateway", node="n4"), "runs on n4")
     shows(lambda: hosts.holdings("n1")[FIRST]["obstacles"], "n4: the node lacks CAP_NET_RAW")
     assert "AmbientCapabilities=CAP_NET_ADMIN CAP_NET_RAW" in hosts.said("check", node="n4")
@@ -210,7 +210,7 @@ def test_an_advertisement_chooses_the_nodes(hosts):
 def test_a_reload_keeps_the_address_and_fails_no_call(hosts):
     holders = hosts.settle(*NODES)
     with Watch(hosts, lambda address: answers(address, PATIENCE)) as watch:
-        assert "error" not in hosts.said("reload", node=holders[FIRST])
+        assert "error" not in hosts.said("node", "reload", node=holders[FIRST])
         assert hosts.settle(*NODES) == holders
     assert (watch.failures, watch.doubled) == (0, [])
 
@@ -225,10 +225,10 @@ def test_a_drain_without_a_quorum_hands_the_address_over(hosts):
     # There and back, so that a control node and a worker node drain, and one that was undrained takes the address.
     for node, undrained in [("n1", "n1 can take gateway VIPs again"), ("n4", "may not end a drain")]:
         with Watch(hosts) as watch:
-            said = hosts.said("drain", node=node)
+            said = hosts.said("node", "drain", node=node)
             assert "no quorum" in said and f"{node} hands its gateway VIPs" in said
             hosts.await_move(FIRST, node)
-            assert undrained in hosts.said("undrain", node=node)
+            assert undrained in hosts.said("node", "undrain", node=node)
             heir = hosts.settle("n1", "n4")[FIRST]
         assert not watch.doubled and heir != node and f"{node} has handed it over" in hosts.log(heir, 100)
     for node in others("n1"):

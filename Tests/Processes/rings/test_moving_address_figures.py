@@ -72,9 +72,9 @@ def trial(hosts, gateways, fault, address):
         if fault == "host dies":
             hosts.plug(node, False)
         elif fault == "drains":
-            hosts.said("drain", node, node=node)
+            hosts.said("node", "drain", node, node=node)
         elif fault == "reloads":
-            hosts.said("reload", node=node)
+            hosts.said("node", "reload", node=node)
         else:
             hosts.send(node, {"killed": signal.SIGKILL, "frozen": signal.SIGSTOP, "stops": signal.SIGTERM}[fault])
         for one in held if fault != "reloads" else ():
@@ -89,7 +89,7 @@ def trial(hosts, gateways, fault, address):
     elif fault == "frozen":
         hosts.send(node, signal.SIGCONT)
     elif fault == "drains":
-        hosts.said("undrain", node, node=node)
+        hosts.said("node", "undrain", node, node=node)
     elif fault == "reloads":
         assert watch.failures == 0 and hosts.settle(*gateways) == holders
     else:

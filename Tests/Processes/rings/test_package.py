@@ -88,9 +88,9 @@ def test_check_looks_a_name_up(hosts):
 
 
 def test_container_runtime_names_dockers_snap(hosts):
-    assert "docker.service does not run" in refusal(hosts[0], "mesh-node container-runtime install")
+    assert "docker.service does not run" in refusal(hosts[0], "mesh-node workload container-runtime install")
     hosts[0].run("systemd-run --unit snap.docker.dockerd.service sleep infinity")
-    said = refusal(hosts[0], "mesh-node container-runtime install")
+    said = refusal(hosts[0], "mesh-node workload container-runtime install")
     hosts[0].run("systemctl stop snap.docker.dockerd.service")
     assert "Docker runs as a snap" in said
 
@@ -149,7 +149,7 @@ def test_run_services(hosts):
     # With a comment at its top, the drop-in is still the one that a purge has to remove.
     hosts[1].run("sed -i '1i # reviewed' /etc/systemd/system/front.service.d/mesh.conf; systemctl daemon-reload")
     hosts[2].write("/etc/systemd/system/back.service", BACK_UNIT)
-    hosts[2].run("mesh-node grant-user nobody --service back && systemctl start back")
+    hosts[2].run("mesh-node workload grant-user nobody --service back && systemctl start back")
     hosts[0].run("mesh-node apply --wait -f -", input=ROUTES)
     settle(hosts)
     findings = [line for line in ask(hosts[1], "check") if line["area"] in ("kernel", "node", "peers", "firewall")]
@@ -268,7 +268,7 @@ def test_stop_leaves_the_unit_stopped_and_not_failed(hosts):
 
 
 def test_a_node_that_has_left_stays_stopped_until_it_joins(hosts):
-    hosts[2].run("systemctl stop back; mesh-node leave")
+    hosts[2].run("systemctl stop back; mesh-node node leave")
     eventually(lambda: show(hosts[2], "ExecMainStatus") == "3" and show(hosts[2], "MainPID") == "0", "the unit stops", 60)
     hosts[2].run("mesh-node join -; systemctl start back", input=ask(hosts[0], "token create")["token"])
     settle(hosts)

@@ -107,9 +107,9 @@ def test_a_rolling_restart_a_drain_and_a_scan_raise_no_error(mesh_node, ready):
             eventually(lambda node=node, watcher=watcher: pytest.fail(str(found)) if (found := errors(watcher)) else lab.is_ready(node), "it is ready", 120)
             eventually(is_whole, "all are members", 120)
             lab.await_healthy("app", 2)
-        lab.command("drain", "n3")
+        lab.command("node", "drain", "n3")
         assert not errors("n1")
-        lab.command("undrain", "n3")
+        lab.command("node", "undrain", "n3")
         with lab.behaving(with_status(404)):
             second.behaviour = lab.app.behaviour
             assert {lab.through_gateway(f"/scan/{number}") for number in range(200)} == {404}

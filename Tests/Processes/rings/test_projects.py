@@ -247,7 +247,7 @@ def test_the_workload_of_a_removed_container_goes(site, start):
     project = start("updates")
     project.attach()
     project.compose("rm --stop --force app")
-    eventually(lambda: "updates-app-1" not in site.front.text("mesh-node workloads -n updates"), "it is no longer listed", 120)
+    eventually(lambda: "updates-app-1" not in site.front.text("mesh-node workload list -n updates"), "it is no longer listed", 120)
     assert not project.call("client", ["http://app:8000"], ["http://app:8000"])[0].startswith("app sees")
 
 

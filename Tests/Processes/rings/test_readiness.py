@@ -100,7 +100,7 @@ def test_a_node_starts_and_reloads_with_fifos_that_have_no_reader(lab):
     lab.configure(accessLog="access", auditLog="audit")
     lab.start_options += ["--log", f"{lab.directory}/own"]
     lab.open()
-    lab.command("reload")
+    lab.command("node", "reload")
     lab.at_end.callback(os.kill, int(pathlib.Path(lab.directory, ".mesh/n1/node.lock").read_text()), signal.SIGKILL)
     assert lab.processes["n1"].wait(60) == 0
     assert calls(lab, 1, "/early") == {200}
@@ -135,7 +135,7 @@ def test_a_hung_disk_holds_up_no_request_and_no_health_check(lab):
 
 def test_a_node_is_not_ready_while_one_proxy_thread_stands_still(lab):
     lab.prefixes["n1"] = lab.stallable()
-    lab.start_options = ["--workers", "2"]
+    lab.start_options = ["--threads", "2"]
     lab.open()
     with lab.stalled("mesh-worker-1"):
         eventually(lambda: readiness(lab) == 503, "it is not ready", 60)
@@ -217,7 +217,7 @@ def test_a_node_without_any_descriptor_lives_and_says_so(lab):
 def test_a_host_that_the_file_does_not_list_takes_itself_for_no_node(mesh_node, tmp_path, command):
     nodes = [{"name": f"n{number}", "address": f"192.0.2.{number}"} for number in (11, 12, 31)]
     (tmp_path / "cluster.json").write_text(json.dumps({"cluster": "typo", "nodes": nodes}))
-    script = f'ip link set lo up; ip address add 192.0.2.13/32 dev lo; "$0" init; "$0" {command}'
+    script = f'ip link set lo up; ip address add 192.0.2.13/32 dev lo; "$0" cluster init; "$0" {command}'
     needs.skip_if(namespaces.bridge_obstacle())
     with namespaces.own_network():
         done = subprocess.run(["sh", "-c", script, mesh_node], cwd=tmp_path, capture_output=True, text=True, timeout=120)

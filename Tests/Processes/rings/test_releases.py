@@ -185,7 +185,7 @@ def test_no_step_leads_to_a_side_without_capacity(mesh):
 
 def test_kubectl_writes_a_canary_and_reads_its_status(mesh):
     needs.kubernetes_clients()
-    mesh.command("kubeconfig", "--embed", "--file", path := f"{mesh.directory}/kubeconfig")
+    mesh.command("cluster", "kubeconfig", "--embed", "--file", path := f"{mesh.directory}/kubeconfig")
     kubectl = Program("kubectl-1.37", path)
     kubectl("apply -f -", stdin=service("idle", "v1"))
     kubectl("apply -f -", stdin=canary("idle", stepWeight=20))

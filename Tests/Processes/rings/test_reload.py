@@ -1,4 +1,4 @@
-"""`mesh-node reload` under load, and `mesh-node check`.
+"""`mesh-node node reload` under load, and `mesh-node check`.
 
 Each service has one instance, so no other endpoint can hide a gap.
 """
@@ -95,7 +95,7 @@ def kubernetes_client(mesh, node):
             response = connection.getresponse()
             return response.getheader("warning") or ",".join(item["metadata"]["name"] for item in json.load(response)["items"])
 
-    text = mesh.command("kubeconfig", "--embed", "--file", "-", node=node)
+    text = mesh.command("cluster", "kubeconfig", "--embed", "--file", "-", node=node)
     identity = pathlib.Path(mesh.directory, "user.pem")
     identity.write_text(field("client-certificate") + field("client-key"))
     context = ssl.create_default_context(cadata=field("certificate-authority"))
@@ -134,7 +134,7 @@ def test_the_kubernetes_api_refuses_no_connection_and_loses_no_object(mesh):
     _, names = kubernetes_client(mesh, "n2")
     seen = observed_during_reloads(mesh, ["n2", "n2"], listed)
     assert "entrance" in seen and all(text == "entrance" or "cannot confirm" in text for text in seen), seen
-    mesh.command("kubeconfig", "--off", node="n2")
+    mesh.command("cluster", "kubeconfig", "--off", node="n2")
     eventually(lambda: is_closed(mesh.addresses["n2"], 15023), "the port closes")
 
 
@@ -146,7 +146,7 @@ def test_reloads_fail_no_request_and_keep_open_connections(mesh):
             for node in ("n1", "n2", "n1", "n2"):
                 load.advance(40)
                 replaced.append(mesh.pid(node))
-                assert mesh.json("reload", node=node)["process"] == mesh.pid(node) != replaced[-1]
+                assert mesh.json("node", "reload", node=node)["process"] == mesh.pid(node) != replaced[-1]
             assert not has_ended(replaced[0]) and not has_ended(replaced[1])
         eventually(lambda: all(map(has_ended, replaced)), "the replaced processes end", 60)
 
@@ -157,12 +157,12 @@ def test_the_record_of_calls_outlasts_a_reload(mesh):
         return answer["nodes"][1]["since"], [policy for policy in answer["policies"] if policy["name"] == "front-callers"][0]["rules"][0]["calls"]
 
     since, calls = record()
-    mesh.json("reload", node="n2")
+    mesh.json("node", "reload", node="n2")
     assert record()[0] == since and record()[1] >= calls
 
 
 def test_no_endpoint_reaches_the_sockets_that_a_reload_handed_over(mesh):
-    mesh.json("reload")
+    mesh.json("node", "reload")
     path = pathlib.Path(mesh.directory, "own-socket.yaml")
     for name in ("n1/admin.sock", "n1.sock"):
         path.write_text(f"""
@@ -187,7 +187,7 @@ def test_a_tcp_connection_outlasts_reloads_of_both_nodes(mesh):
         mesh.await_endpoints(4)
         with carried_connection((mesh.addresses["n2"], 5432), server) as near, server.accept()[0] as far:
             for node in ("n1", "n2", "n1"):
-                replaced = mesh.json("reload", node=node)["previousProcess"]
+                replaced = mesh.json("node", "reload", node=node)["previousProcess"]
             eventually(lambda: has_ended(replaced), "the process without connections ends", 60)
             for sender, receiver in ((near, far), (far, near)):
                 sender.sendall(b"x")
@@ -195,11 +195,11 @@ def test_a_tcp_connection_outlasts_reloads_of_both_nodes(mesh):
 
 
 def test_the_drain_time_ends_the_old_process(mesh):
-    assert "24h" in refusal(mesh, "reload", "--drain", "25h")
+    assert "24h" in refusal(mesh, "node", "reload", "--drain", "25h")
     with contextlib.closing(connect(mesh.addresses["n1"])) as connection:
         assert failure_of_request(connection) is None
         connection.request("POST", "/", b"half", {"content-length": "8"})
-        replaced = mesh.json("reload", "--drain", "100ms")["previousProcess"]
+        replaced = mesh.json("node", "reload", "--drain", "100ms")["previousProcess"]
         eventually(lambda: has_ended(replaced), "the replaced process ends")
 
 
@@ -210,11 +210,11 @@ def test_a_bad_cluster_file_or_program_changes_nothing(mesh):
         mistakes = {"no group": {"adminGroup": "no-such"}, "needs a restart": {"ports": {"mesh": 16008}}, "cannot write": {"accessLog": "a/b"}}
         for reason, change in mistakes.items():
             path.write_text(json.dumps(good | change))
-            assert reason in refusal(mesh, "reload")
+            assert reason in refusal(mesh, "node", "reload")
         path.write_text(json.dumps(good))
         for program in ("/bin/false", f"{mesh.directory}/missing"):
             mesh.install("n1", program)
-            assert "runs as before" in refusal(mesh, "reload")
+            assert "runs as before" in refusal(mesh, "node", "reload")
         os.kill(pid, signal.SIGHUP)
     assert mesh.pid("n1") == pid
 
@@ -226,9 +226,9 @@ def test_a_program_that_dies_after_the_handover_is_rolled_back(mesh):
     program.chmod(0o755)
     with no_request_fails(mesh.addresses["n1"]):
         mesh.install("n1", program)
-        assert "runs the previous one again" in refusal(mesh, "reload")
+        assert "runs the previous one again" in refusal(mesh, "node", "reload")
         mesh.install("n1", mesh.program)
-        mesh.json("reload")
+        mesh.json("node", "reload")
 
 
 def test_a_full_disk_refuses_the_reload_and_allows_a_start(mesh):
@@ -238,16 +238,16 @@ def test_a_full_disk_refuses_the_reload_and_allows_a_start(mesh):
     pid = mesh.pid("n1")
     with no_request_fails(mesh.addresses["n1"]):
         limit_files(pid, 0)
-        assert re.search("runs as before.*make room", refusal(mesh, "reload"))
+        assert re.search("runs as before.*make room", refusal(mesh, "node", "reload"))
         assert mesh.json("status")["node"] == "n1" and mesh.pid("n1") == pid
     mesh.stop_node("n1")
     program = f"{mesh.directory}/mesh-node-n1"
-    node = mesh.spawn("n1", ["prlimit", "--fsize=0:", program, "start", "--config", mesh.cluster_file, "--node", "n1", "--workers", "2"])
+    node = mesh.spawn("n1", ["prlimit", "--fsize=0:", program, "start", "--config", mesh.cluster_file, "--node", "n1", "--threads", "2"])
     eventually(lambda: node.poll() is not None or answers(mesh.addresses["n1"]), "the gateway answers", 60)
     assert node.poll() is None
     limit_files(node.pid, resource.RLIM_INFINITY)
     mesh.await_endpoints(2)
-    mesh.json("reload")
+    mesh.json("node", "reload")
 
 
 def test_the_old_process_serves_while_no_program_starts(mesh):
@@ -261,7 +261,7 @@ def test_the_old_process_serves_while_no_program_starts(mesh):
     program.chmod(0o755)
     with no_request_fails(mesh.addresses["n1"]) as load:
         mesh.install("n1", program)
-        assert re.search("serves its last configuration.*no group", refusal(mesh, "reload"))
+        assert re.search("serves its last configuration.*no group", refusal(mesh, "node", "reload"))
         load.advance(40)
         with contextlib.closing(http.client.HTTPConnection(mesh.addresses["n1"], 15021)) as health:
             health.request("GET", "/healthz/ready")
@@ -276,10 +276,10 @@ def test_a_workload_that_does_not_return_is_dropped(mesh):
     front = mesh.processes["run-front-n2"]
     front.send_signal(signal.SIGSTOP)
     try:
-        mesh.json("reload", node="n2")
+        mesh.json("node", "reload", node="n2")
     finally:
         front.kill()
-    eventually(lambda: "front" not in [workload.get("service") for workload in mesh.json("workloads")], "n1 forgets the workload", 60)
+    eventually(lambda: "front" not in [workload.get("service") for workload in mesh.json("workload", "list")], "n1 forgets the workload", 60)
     assert is_closed(mesh.addresses["n2"], 15100), "its outbound port is still open"
 
 
@@ -291,7 +291,7 @@ def test_a_private_network_outlasts_a_reload(without_front):
     mesh.run_front("n2", ["--capture", "private"])
     eventually(lambda: answers(mesh.addresses["n1"]), "the gateway answers", 60)
     with no_request_fails(mesh.addresses["n1"]):
-        replaced = mesh.json("reload", node="n2")["previousProcess"]
+        replaced = mesh.json("node", "reload", node="n2")["previousProcess"]
         eventually(lambda: has_ended(replaced), "the replaced process ends", 60)
 
 
@@ -317,22 +317,22 @@ def test_a_node_with_ipv6_is_checked_and_reloaded(stopped):
     assert f"n1 at {second} accepts" in mesh.command("check", node="n2")
     url, names = kubernetes_client(mesh, "n1")
     with no_request_fails("::1"), no_request_fails(second):
-        mesh.json("reload")
+        mesh.json("node", "reload")
     assert url == "https://[::1]:15023"
     eventually(lambda: names("::1") == names(second) == "entrance", "the API answers at both addresses")
     mesh.move("n1", "::1", secondAddress=f"{second}0")
-    assert "needs a restart" in refusal(mesh, "reload")
+    assert "needs a restart" in refusal(mesh, "node", "reload")
 
 
 def test_a_node_in_a_terminal_is_said_to_need_stop(stopped):
     stopped.start()
-    assert "Ctrl-C" not in stopped.command("reload", node="n2")
+    assert "Ctrl-C" not in stopped.command("node", "reload", node="n2")
     stopped.stop_node("n1")
     master, terminal = pty.openpty()
     try:
         stopped.spawn("n1", ["sh", "-c", f'exec "$@" 2>{os.ttyname(terminal)}', "sh", *stopped.command_line("n1", "start")])
         eventually(lambda: stopped.is_ready("n1"), "n1 is ready", 120)
-        assert "to end it: mesh-node stop" in stopped.command("reload")
+        assert "to end it: mesh-node stop" in stopped.command("node", "reload")
     finally:
         os.close(master)
         os.close(terminal)

@@ -68,7 +68,7 @@ def a_new_host_joins_and_the_lost_one_is_forgotten(site: BookinfoHosts) -> None:
         site.deploy(host)
         site.await_workloads([*site.hosts, host])
         site.hosts.append(host)
-        host.run(f"mesh-node forget {site.lost[-1].name}")
+        host.run(f"mesh-node node forget {site.lost[-1].name}")
         site.await_voters()
 
 

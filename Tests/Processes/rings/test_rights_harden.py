@@ -98,12 +98,12 @@ class HardeningMesh(ReplaceableMesh):
 
     def await_workloads(self):
         def sees_all(node):
-            return self.is_ready(node) and [workload["health"] for workload in self.json("workloads", node=node)] == ["healthy"] * 4
+            return self.is_ready(node) and [workload["health"] for workload in self.json("workload", "list", node=node)] == ["healthy"] * 4
 
         eventually(lambda: all(map(sees_all, self.addresses)), "four healthy workloads", 60)
 
     def report(self):
-        done = self.ended("harden", "-o", "json")
+        done = self.ended("cluster", "harden", "-o", "json")
         return done.returncode, json.loads(done.stdout)
 
 
@@ -139,7 +139,7 @@ def test_harden_shows_what_would_stop(site):
 
 def test_a_stopped_node_keeps_the_cluster_open(site):
     site.stop_node("n2")
-    done = site.ended("harden", "--yes", node="n1")
+    done = site.ended("cluster", "harden", "--yes", node="n1")
     assert done.returncode == 1 and "nothing was changed" in done.stdout and "n2 " in done.stdout, done.stdout
     site.start_node("n2")
     site.await_workloads()
@@ -149,7 +149,7 @@ def test_a_stopped_node_keeps_the_cluster_open(site):
 def test_hardening_fails_no_request_and_stops_what_it_said(site):
     with no_request_fails(site.addresses["n1"]), concurrent.futures.ThreadPoolExecutor() as pool:
         assert site.working("bank") == set(USES)
-        hardening = pool.submit(site.ended, "harden", "--yes")
+        hardening = pool.submit(site.ended, "cluster", "harden", "--yes")
         while not hardening.done():
             assert site.working("shop") == set(USES)
         assert hardening.result().returncode == 0, hardening.result().stdout
@@ -184,5 +184,5 @@ def test_a_node_starts_hardened_and_undo_opens_it(site):
     eventually(lambda: site.works("own", "shop"), "the gateway is back", 60)
     assert site.working("bank") == set()
     site.await_workloads()
-    eventually(lambda: site.ended("harden", "--undo").returncode == 0, "the cluster is opened")
+    eventually(lambda: site.ended("cluster", "harden", "--undo").returncode == 0, "the cluster is opened")
     eventually(lambda: site.working("shop") == site.working("bank") == set(USES), "all uses work again")

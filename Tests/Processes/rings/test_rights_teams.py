@@ -33,7 +33,7 @@ def cluster(mesh_node):
         for node in cluster.addresses:
             cluster.kubeconfig(node=node)
         # A record would have closed the way back to the last release.
-        assert cluster.json("kubeconfig", "list")["kubeconfigs"] == []
+        assert cluster.json("cluster", "kubeconfig", "list")["kubeconfigs"] == []
         yield cluster
 
 
@@ -48,7 +48,7 @@ def at(cluster, node, kubeconfig):
 
 
 def record(cluster, user):
-    return next(item for item in cluster.json("kubeconfig", "list")["kubeconfigs"] if item["user"] == user)
+    return next(item for item in cluster.json("cluster", "kubeconfig", "list")["kubeconfigs"] if item["user"] == user)
 
 
 def secret(name, **metadata):
@@ -228,9 +228,9 @@ def test_a_namespace_is_not_confined_unnoticed(cluster):
     with pytest.raises(RuntimeError, match="no team can have it"):
         team(cluster, "istio-system")
     api = API(team(cluster, "old", "--force"))
-    cluster.command("kubeconfig", "release", "old")
+    cluster.command("cluster", "kubeconfig", "release", "old")
     api("GET", routes("old"), status=401)
-    assert "old" not in cluster.json("kubeconfig", "list")["teamNamespaces"]
+    assert "old" not in cluster.json("cluster", "kubeconfig", "list")["teamNamespaces"]
 
 
 def test_the_quota_refuses_growth_until_it_is_raised(cluster):
@@ -251,7 +251,7 @@ def test_revocation_ends_requests_and_watches_on_all_nodes(cluster):
     kubeconfig = team(cluster, "leaving")
     clients = [at(cluster, node, kubeconfig) for node in cluster.addresses]
     watches = [api.watch(routes("leaving"), "") for api in clients]
-    cluster.command("kubeconfig", "revoke", record(cluster, "leaving")["id"], node="n2")
+    cluster.command("cluster", "kubeconfig", "revoke", record(cluster, "leaving")["id"], node="n2")
     for api, watch in zip(clients, watches):
         assert "revoked" in api("GET", routes("leaving"), status=401)["message"]
         assert [event["type"] for event in watch] == ["ERROR"]
@@ -261,7 +261,7 @@ def test_revocation_ends_requests_and_watches_on_all_nodes(cluster):
 def test_a_file_without_a_key_is_revoked_too(cluster):
     kubectl = Program("kubectl-1.37", cluster.kubeconfig("--record", "--user", "vera"))
     kubectl("get nodes")
-    cluster.command("kubeconfig", "revoke", record(cluster, "vera")["id"])
+    cluster.command("cluster", "kubeconfig", "revoke", record(cluster, "vera")["id"])
     kubectl("get nodes", status=1, says="revoked")
 
 
@@ -283,13 +283,13 @@ def test_a_node_that_is_cut_off_serves_no_team(cluster):
 def test_a_hardened_cluster_takes_only_recorded_kubeconfigs(cluster):
     kubeconfig = cluster.kubeconfig("--record", "--embed")
     # As the files of earlier releases ask for it.
-    issued = json.loads(cluster.command("kubeconfig", "--credential", "--user", "earlier"))["status"]
+    issued = json.loads(cluster.command("cluster", "kubeconfig", "--credential", "--user", "earlier"))["status"]
     earlier, canary = API(kubeconfig, anonymous=True), cluster.api("--role", "canary")
     earlier.context.load_cert_chain(cluster.write("earlier.pem", issued["clientCertificateData"] + issued["clientKeyData"]))
     watch = earlier.watch(routes("idle"), "")
     canary("POST", f"{routes('istio-system')}?dryRun=All", route("r"))
-    assert "kubeconfig of earlier" in cluster.command("harden", check=False)
-    cluster.command("harden", "--yes")
+    assert "kubeconfig of earlier" in cluster.command("cluster", "harden", check=False)
+    cluster.command("cluster", "harden", "--yes")
     try:
         assert [event["object"]["code"] for event in watch] == [401]
         earlier("GET", routes("idle"), status=401)
@@ -297,4 +297,4 @@ def test_a_hardened_cluster_takes_only_recorded_kubeconfigs(cluster):
         canary("POST", routes("istio-system"), route("r"), status=403)
         canary("POST", routes("default"), route("r"))
     finally:
-        cluster.command("harden", "--undo")
+        cluster.command("cluster", "harden", "--undo")

@@ -43,7 +43,7 @@ spec: {jwtRules: [{issuer: "spiffe://cluster.local"}]}
 
 class Cluster(Mesh):
     def __init__(self, program):
-        super().__init__(program, nodes=1, gateways=(), start_options=["--workers", "1"])
+        super().__init__(program, nodes=1, gateways=(), start_options=["--threads", "1"])
         network = self.addresses["n1"].removesuffix(".1")
         self.workers = {"w1": f"{network}.11", "w2": f"{network}.12"}
 
@@ -195,7 +195,7 @@ def test_it_refuses_workloads_and_gateways_outside_its_grant(cluster):
     for line in ("run -n bank --service vault", "run -n mail --service in --service-account in", "gateway add other -n bank --port 8444"):
         assert "mesh-node node grant w1 --allow" in cluster.refusal(*line.split(), node="w1")
     assert "--allow bank instead" in cluster.refusal("gateway", "add", "other", "-n", "bank", node="w1")
-    assert "istio-ingressgateway" not in cluster.command("workloads", node="w1")
+    assert "istio-ingressgateway" not in cluster.command("workload", "list", node="w1")
 
 
 def test_it_has_only_the_secrets_that_its_workloads_use(cluster):
@@ -220,8 +220,8 @@ def test_its_ca_signs_nothing_for_mesh_ports(cluster):
 
 def test_its_ca_signs_no_user_of_the_kubernetes_api(cluster):
     path = f"{cluster.directory}/kubeconfig"
-    cluster.command("kubeconfig", "--file", path)
-    cluster.command("kubeconfig", "--embed", "--file", path)
+    cluster.command("cluster", "kubeconfig", "--file", path)
+    cluster.command("cluster", "kubeconfig", "--embed", "--file", path)
     api = API(path)
     roots = api("GET", "/api/v1/namespaces/istio-system/configmaps/istio-ca-root-cert")["data"]["root-cert.pem"]
     assert roots == (cluster.pki("n1") / "ca-cert.pem").read_text()
@@ -256,20 +256,20 @@ def test_a_narrower_grant_ends_certificates_and_connections(cluster):
     eventually(lambda: out("http://vault.bank:9001/") == 200, "the granted account calls")
     identity = cluster.pki("w1") / "workload.mail.out-cert.pem", cluster.pki("w1") / "workload.mail.out-key.pem"
     connection = cluster.mesh_connection("n1", "9001.vault-v1.bank", identity)
-    cluster.command("grant", "w1", "--allow", "shop")
+    cluster.command("node", "grant", "w1", "--allow", "shop")
     while connection.recv(100):
         pass
     assert not cluster.mesh_connection("n1", "9001.vault-v1.bank", identity)
     eventually(lambda: out("http://vault.bank:9001/") != 200, "the withdrawn account calls nobody")
     assert cluster.web("http://vault.bank:9001/") == 200 and cluster.is_ready("w1")
-    cluster.command("grant", "w1", "--allow", "shop", "--allow", "mail")
+    cluster.command("node", "grant", "w1", "--allow", "shop", "--allow", "mail")
     eventually(lambda: out("http://vault.bank:9001/") == 200, "the account calls again")
 
 
 def test_the_default_gateway_follows_the_grant(cluster):
-    cluster.command("grant", "w2", "--allow", "shop", "--allow", "istio-system")
+    cluster.command("node", "grant", "w2", "--allow", "shop", "--allow", "istio-system")
     eventually(lambda: "istio-ingressgateway" in cluster.command("gateway", "list"), "the default gateway runs")
-    cluster.command("grant", "w2", "--allow", "shop")
+    cluster.command("node", "grant", "w2", "--allow", "shop")
     eventually(lambda: "istio-ingressgateway" not in cluster.command("gateway", "list", node="w2"), "the default gateway has stopped")
 
 
@@ -280,7 +280,7 @@ def test_it_gets_the_roots_of_an_operators_ca_and_not_the_key(cluster):
         "operator", "basicConstraints=critical,CA:TRUE", "keyUsage=critical,keyCertSign,cRLSign"))
     for name, text in (("ca-cert.pem", certificate), ("root-cert.pem", key + certificate), ("ca-key.pem", key)):
         (folder / name).write_text(text)
-    cluster.command("ca", "use", str(folder))
+    cluster.command("cert", "ca", "use", str(folder))
     assert b"PRIVATE" not in b"".join(cluster.borrowed("w1")["istio-system/cacerts"].values())
     assert b"operator" in ssl.PEM_cert_to_DER_cert((cluster.pki("w1") / "workload.shop.web-cert.pem").read_text())
     assert cluster.web("http://vault.bank:9001/") == cluster.web("http://api.shop:9002/") == 200
@@ -302,5 +302,5 @@ def test_it_serves_without_control_nodes_also_after_a_restart(cluster):
 def test_forgetting_it_ends_its_certificates(cluster):
     identity = cluster.pki("w1") / "workload.shop.web-cert.pem", cluster.pki("w1") / "workload.shop.web-key.pem"
     assert cluster.mesh_connection("w2", "9002.api-v1.shop", identity)
-    cluster.command("forget", "--force", "w1")
+    cluster.command("node", "forget", "--force", "w1")
     eventually(lambda: not cluster.mesh_connection("w2", "9002.api-v1.shop", identity), "another worker node refuses them")

@@ -67,7 +67,7 @@ class Host(Mesh):
         return " ".join(line["action"] for line in lines if "missing_right" in line and line.get("uid") == user)
 
     def findings(self):
-        return self.json("harden", check=False)["findings"]
+        return self.json("cluster", "harden", check=False)["findings"]
 
 
 @contextlib.contextmanager
@@ -85,7 +85,7 @@ def host(mesh_node, own_network):
     needs.skip_if(own_network or (os.geteuid() != 0 and "only root can act as other users"))
     needs.programs("curl", "setpriv")
     with Host(mesh_node) as host:
-        assert host.ask(NODE, "init")[0] == 0
+        assert host.ask(NODE, "cluster", "init")[0] == 0
         host.restart("n1")
         yield host
 
@@ -105,9 +105,9 @@ def test_a_grant_allows_nothing_else(host):
     host.launch(0, "job")
     with socket.create_server(("127.0.0.1", 9432)):
         acts = {
-            "the permission to administer": [("token", "create"), ("backup", "/dev/null"), ("delete", "secret", "db"), ("reload",)],
+            "the permission to administer": [("token", "create"), ("cluster", "backup", "/dev/null"), ("delete", "secret", "db"), ("node", "reload")],
             "the permission to read": [("members",), ("get", "secrets"), ("dashboard",)],
-            "the user who has registered it": [("withdraw", "job-v1")],
+            "the user who has registered it": [("workload", "withdraw", "job-v1")],
             "the account default": [("run", "--service", "web", "--version", "v2")],
             "a command that the node runs": [("run", "--service", "web", "--version", "v2", "--port", "9433", "--health-exec", "true")],
             "port 9432": [("run", "--service", "web", "--version", "v2", "--service-account", "web", "--port", "9432", "--address", "127.0.0.1")],
@@ -134,7 +134,7 @@ def test_a_grant_does_not_reach_the_udp_port_of_another_user(host, bound):
 def test_a_viewer_reads_all_but_secrets_and_changes_nothing(host):
     assert host.ask(0, "apply", "--wait", "-f", "-", input=json.dumps(SECRET))[0] == 0
     explain = ("explain", "--from", "web", "GET", "http://web:9080/")
-    for command in [("members",), ("status",), ("top",), explain, ("get", "secret", "db", "-o", "yaml"), ("export",), ("history",)]:
+    for command in [("members",), ("status",), ("top",), explain, ("get", "secret", "db", "-o", "yaml"), ("cluster", "export"), ("history",)]:
         code, said = host.ask(VIEWER, *command)
         assert code == 0 and "swordfish" not in said and "c3dvcmRmaXNo" not in said, (command, said)
     code, said = host.ask(VIEWER, "apply", "-f", "-", input=json.dumps(SECRET))
@@ -183,7 +183,7 @@ def test_harden_foresees_other_users_and_then_refuses_them(host):
         stops = {found["subject"]: found["remedy"] for found in host.findings() if found["effect"] == "stops"}
         assert sorted(stops) == ["workload default/dropper-v1", "workload default/web-v1"], stops
         assert f"--allow-user {OTHER}" in stops["workload default/web-v1"] and f"--allow-user {WORKER}" in stops["workload default/dropper-v1"]
-        host.command("harden", "--yes")
+        host.command("cluster", "harden", "--yes")
         assert foreign.recv(1) == b""
         own.sendall(b"GET http://web:9080/ HTTP/1.1\r\nhost: web:9080\r\n\r\n")
         assert own.recv(12) == b"HTTP/1.1 200"
@@ -202,7 +202,7 @@ def test_harden_foresees_other_users_and_then_refuses_them(host):
 
 def test_a_private_network_under_a_grant_gives_its_sockets_to_the_node_alone(host):
     needs.skip_if(subprocess.run([*as_user(WORKER), "unshare", "-Un", "true"]).returncode != 0 and "this machine has no namespaces for users")
-    assert host.ask(0, "grant-user", str(WORKER), "--service", "closed", "--capture")[0] == 0
+    assert host.ask(0, "workload", "grant-user", str(WORKER), "--service", "closed", "--capture")[0] == 0
     code, said = host.ask(WORKER, "exec", "--", "curl", "-si", "-m", "50", "http://web:9080/")
     assert code == 0 and " 200 " in said, said
     host.spawn("closed", [*as_user(WORKER), host.program, "run", "--service", "closed", "--capture", "private", "--", "sleep", "600"])
@@ -215,9 +215,9 @@ def test_a_private_network_under_a_grant_gives_its_sockets_to_the_node_alone(hos
 
 
 def test_a_reload_keeps_the_check_and_applies_the_grants(host):
-    host.command("reload")
+    host.command("node", "reload")
     assert " 200 " in host.call(WEB, host.web) and " 403 " in host.call(OTHER, host.web)
-    assert "withdrawn" in host.ask(WEB, "withdraw", "web-v1")[1]
+    assert "withdrawn" in host.ask(WEB, "workload", "withdraw", "web-v1")[1]
     host.configure(workloadUsers=[])
-    host.command("reload")
+    host.command("node", "reload")
     assert host.processes["web"].wait(30) == 1 and "needs a grant" in host.said("web")

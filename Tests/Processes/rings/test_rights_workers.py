@@ -16,7 +16,7 @@ class WorkerMesh(Mesh):
     """One listed control node; the others join by tokens, each in a folder of its own."""
 
     def __init__(self, program):
-        super().__init__(program, nodes=1, gateways=(), start_options=["--workers", "1"])
+        super().__init__(program, nodes=1, gateways=(), start_options=["--threads", "1"])
         self.network = self.addresses["n1"].rsplit(".", 1)[0]
         self.folders = {"n1": self.directory}
 
@@ -105,9 +105,9 @@ def test_workers_are_ready_without_a_vote_a_role_or_a_secret(site):
 
 
 def test_a_grant_is_replaced_on_a_control_node(site):
-    site.do("n1", "grant", "w1", "--allow", "shop", "--allow", "bank/ledger")
+    site.do("n1", "node", "grant", "w1", "--allow", "shop", "--allow", "bank/ledger")
     eventually(lambda: site.get("w1", "status")["allow"] == ["shop", "bank/ledger"], "w1 has the new grant")
-    assert "is not NAMESPACE" in site.attempt("grant", "w1", "--allow", "a/b/c").stderr
+    assert "is not NAMESPACE" in site.attempt("node", "grant", "w1", "--allow", "a/b/c").stderr
 
 
 def test_workers_keep_their_traffic_without_control_nodes_and_over_a_restart(site):
@@ -115,7 +115,7 @@ def test_workers_keep_their_traffic_without_control_nodes_and_over_a_restart(sit
     site.spawn("files", site.command_line("w1", "run", "-n", "shop", "--service", "files", "--port", "9000", "--", *server))
     eventually(site.call, "w2 calls w1")
     site.stop("n1")
-    for words in (["token", "create"], ["grant", "w1", "--allow", "bank"], ["forget", "w2"], ["drain", "w2"], ["rotate-join-secret"]):
+    for words in (["token", "create"], ["node", "grant", "w1", "--allow", "bank"], ["node", "forget", "w2"], ["node", "drain", "w2"], ["cluster", "rotate-join-secret"]):
         assert "run the command on a control node" in site.attempt(*words, node="w1").stderr
     eventually(lambda: site.has_audited("w1", '"action":"make join tokens"', f'"uid":{os.getuid()}'), "w1 audits the user")
     for node in ("w1", "w2"):
@@ -130,7 +130,7 @@ def test_workers_keep_their_traffic_without_control_nodes_and_over_a_restart(sit
 def test_a_name_keeps_its_class(site):
     secret = pathlib.Path(site.get("n1", "status")["joinSecretFile"])
     before, control_token = secret.read_bytes(), site.token()
-    assert "shut out" in site.do("n1", "forget", "--force", "w2")
+    assert "shut out" in site.do("n1", "node", "forget", "--force", "w2")
     assert secret.read_bytes() == before
     eventually(lambda: not site.get("w2", "status")["ready"], "w2 is not ready", 60)
     notes = " ".join(site.get("w2", "status")["notes"])
@@ -150,10 +150,10 @@ def test_a_worker_returns_when_no_control_node_that_it_knew_is_left(site):
     site.begin("n2", site.token())
     site.follows("n2", "n1")
     eventually(lambda: site.get("n2", "status").get("joinSecretFile"), "n2 has the join secret")
-    site.do("n1", "leave")
+    site.do("n1", "node", "leave")
     site.processes["n1"].wait()
     site.follows("n2", "n2")
-    site.do("n2", "forget", "--force", "n1")
+    site.do("n2", "node", "forget", "--force", "n1")
     site.start_node("w1")
     site.follows("w1", "n2")
     eventually(site.call, "w2 calls w1 again", 60)

@@ -131,7 +131,7 @@ def test_adopt_one_host_after_the_other(shop):
 
 def test_strict_and_default_deny(shop):
     for service, callers in calls(shop).items():
-        shop.store.run(f"mesh-node allow {callers} {service}")
+        shop.store.run(f"mesh-node policy allow {callers} {service}")
     objects = [document(*policy) for policy in POLICIES]
     shop.store.run("mesh-node apply --wait -f -", input="\n---\n".join(map(json.dumps, objects)))
     shop.await_reports()
@@ -188,7 +188,7 @@ def test_attach_compares_the_ports_before_and_after(shop):
     assert "MESH_GUARDED_PORTS=all" in host.text("cat /etc/mesh/workloads/slow.env")
     start_unit(host, "local", f"exec {server(9105, '127.0.0.1')}", ports=[9105])
     assert "attach it with --address 127.0.0.1" in host.text("timeout 60 mesh-node attach local --port 9105 --now")
-    host.run("systemctl stop slow; mesh-node allow mq mq; mesh-node delete authorizationpolicy allow-mq")
+    host.run("systemctl stop slow; mesh-node policy allow mq mq; mesh-node delete authorizationpolicy allow-mq")
     assert "local.service" in host.text("mesh-node detach fragile slow local").partition("until it is restarted")[2]
     assert host.json("mesh-node status -o json")["unitsToRestart"] == ["local.service"]
     host.run("systemctl stop local")
@@ -205,7 +205,7 @@ def test_attach_takes_a_template_and_no_idle_namesake(shop):
         assert "mesh_sync.slice" in host.text(f"systemctl show -P ControlGroup sync@{instance}")
     host.refuses("mesh-node attach sync@a", "attached as sync@.service")
     assert {"program": "sync@b.service", "reason": "is attached already"} in host.json("mesh-node adopt -o json")["skipped"]
-    host.run("mesh-node workloads | grep sync-v1; mesh-node detach sync@; systemctl is-active sync@a; systemctl stop 'sync@*'")
+    host.run("mesh-node workload list | grep sync-v1; mesh-node detach sync@; systemctl is-active sync@a; systemctl stop 'sync@*'")
 
 
 def test_attach_refuses_a_filter_that_forbids_loopback(shop):
@@ -219,7 +219,7 @@ def test_attach_refuses_a_filter_that_forbids_loopback(shop):
     assert advice and advice[0] in host.text("mesh-node adopt") and not host.succeeds("test -e /etc/mesh/workloads/billing.env"), said
     start_unit(host, "billing", script, f"Slice=closed.slice\n{allowed}\n{advice[1]}", ports=[9106])
     assert "no longer limits" in host.text("mesh-node attach billing --service-account billing --port 9106 --now")
-    host.run("mesh-node allow billing billing")
+    host.run("mesh-node policy allow billing billing")
     eventually(lambda: host.succeeds("test -e /run/billed"), "its calls pass", 60)
     host.run("systemctl stop billing; mesh-node detach billing; mesh-node delete authorizationpolicy allow-billing")
 
@@ -242,11 +242,11 @@ def test_a_docker_that_a_reload_spoils_is_not_reloaded(shop):
         eventually(lambda: host.succeeds("test -S /run/docker.sock"), "the engine listens", 60)
 
     restart()
-    assert re.search("host-gateway.*systemctl restart docker", host.text("mesh-node container-runtime install"))
+    assert re.search("host-gateway.*systemctl restart docker", host.text("mesh-node workload container-runtime install"))
     restart()
-    assert "systemctl restart docker" in host.text("mesh-node container-runtime remove; test -x /usr/local/sbin/mesh-runc")
+    assert "systemctl restart docker" in host.text("mesh-node workload container-runtime remove; test -x /usr/local/sbin/mesh-runc")
     restart()
-    assert "mesh-runc is removed" in host.text("mesh-node container-runtime remove; test ! -e /run/reloaded")
+    assert "mesh-runc is removed" in host.text("mesh-node workload container-runtime remove; test ! -e /run/reloaded")
 
 
 def test_the_engines_wait_for_the_node_and_it_waits_for_no_quorum(shop):

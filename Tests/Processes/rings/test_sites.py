@@ -118,7 +118,7 @@ def test_the_called_node_refuses_another_site_at_a_service_that_is_not_exported(
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     context.load_cert_chain(*(f"{lab.west.directory}/.mesh/n2/pki/workload.default.client-{part}.pem" for part in ("cert", "key")))
-    workloads = {workload.get("service"): workload for workload in lab.east.json("workloads")}
+    workloads = {workload.get("service"): workload for workload in lab.east.json("workload", "list")}
 
     def status(service, request, is_named=True):
         port = PORTS[service]
@@ -156,7 +156,7 @@ def test_policies_tell_sites_apart(lab, source, own, other):
 def test_commands_and_metrics_cross_sites(lab):
     def shows(site, name):
         lab.in_west.call(shared("orders"))
-        return name in site.command("edges")
+        return name in site.command("top", "edges")
 
     eventually(lambda: shows(lab.west, "orders@east") and shows(lab.east, "client@west"), "both sites show the call", 60)
     assert "site east is reached through n1" in lab.west.command("explain", "--from", "client", "GET", f"http://{shared('orders')}/")
@@ -166,12 +166,12 @@ def test_commands_and_metrics_cross_sites(lab):
 @step
 def test_each_caller_of_another_site_is_named_with_its_site(lab):
     east, other = lab.east, lab.west.client("n2", "other")
-    east.command("allow", "client@west", "orders", timeout=120)
+    east.command("policy", "allow", "client@west", "orders", timeout=120)
     assert [client.place(shared("orders")) for client in (lab.in_west, other, lab.in_east)] == ["east", 403, 403]
     assert "spiffe://west.example/ns/default/sa/other" in east.metrics("n3")
     assert "default/other@west" in [request["caller"] for request in east.json("explain", "--latest")["requests"]]
     eventually(lambda: "other@west orders" in east.command("top", check=False), "the advice names the site", 60)
-    assert "no site nowhere" in east.refusal("allow", "other@nowhere", "orders")
+    assert "no site nowhere" in east.refusal("policy", "allow", "other@nowhere", "orders")
     east.command("delete", "--wait", "ap", "allow-orders")
 
 
@@ -233,9 +233,9 @@ def test_calls_move_off_a_drained_border(lab, border):
             assert client.call(shared(service), body) == (200, body)
         return lab.east.received_bytes(border) - before < len(body)
 
-    lab.east.command("drain", border, timeout=120)
+    lab.east.command("node", "drain", border, timeout=120)
     eventually(is_passed_by, "calls in both directions take the other border", 60)
-    lab.east.command("undrain", border, timeout=120)
+    lab.east.command("node", "undrain", border, timeout=120)
 
 
 @step
@@ -253,7 +253,7 @@ def test_a_connection_begins_as_the_line_of_one_border_goes_silent(lab, border):
 def test_the_only_border_is_reloaded(lab):
     west = lab.west
     with SiteLoad(lab.in_east, shared("stock"), 20, b"once"), SiteLoad(lab.in_west, shared("orders"), 20, b"once"):
-        west.command("reload", timeout=120)
+        west.command("node", "reload", timeout=120)
         west.processes["n1"].wait()
 
 
@@ -274,7 +274,7 @@ def test_a_guest_calls_where_a_policy_names_it_and_moves(lab):
     anna.apply(export("draft"), export("orders"), export("stock"))
     east.await_import(anna, "orders", 1)
     assert [service["name"] for service in east.view(anna)["imports"]] == ["default/draft", "default/orders"]
-    assert "no --may-export default/stock" in anna.command("sites")
+    assert "no --may-export default/stock" in anna.command("site", "list")
     assert (lab.in_east.place(shared("draft")), laptop.place("orders")) == ("anna", "anna")
     east.processes["run-orders-n3"].terminate()
     east.processes["run-orders-n3"].wait()
@@ -305,7 +305,7 @@ def test_a_removal_ends_the_streams_of_replaced_processes(lab):
     east.await_borders(west, 2)
     stream = lab.in_west.tunnel(shared("orders"))
     for site, node in ((east, "n1"), (east, "n2"), (west, "n1"), (east, "n1"), (east, "n2")):
-        site.command("reload", node=node, timeout=120)
+        site.command("node", "reload", node=node, timeout=120)
     stream.sendall(b"still")
     assert stream.recv(5, socket.MSG_WAITALL) == b"still"
     east.command("site", "remove", "west", node="n3", timeout=120)

@@ -67,7 +67,7 @@ def mesh(mesh_node):
         mesh.apply(STRICT, mesh_config({"caCertificates": [{"pem": (folder / "istio.crt").read_text(), "trustDomains": ["k8s.example"]}]}),
               document("Gateway", "cross-network", {"selector": {"istio": "ingressgateway"}, "servers": [server]}),
               {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "orders"}, "spec": {"ports": [{"name": "http", "port": 80}]}})
-        mesh.command("ca", "use", mesh.directory, timeout=120)
+        mesh.command("cert", "ca", "use", mesh.directory, timeout=120)
         mesh.command("site", "domain", "east.example", timeout=300)
         yield mesh
 

@@ -147,7 +147,7 @@ def test_no_post_fails_while_each_border_is_replaced(lab, change, timed):
     with SiteLoad(lab.in_east, shared("west"), 200, b"once") as there, SiteLoad(lab.in_west, shared("east"), 200, b"once") as back:
         for site, node in borders * turns:
             pid = site.pid(node)
-            os.kill(pid, signal.SIGTERM) if change == "stopped" else site.command("reload", node=node, timeout=120)
+            os.kill(pid, signal.SIGTERM) if change == "stopped" else site.command("node", "reload", node=node, timeout=120)
             eventually(functools.partial(has_ended, pid), f"{node} ends", 60)
             if change == "stopped":
                 site.restart(node)
@@ -246,8 +246,8 @@ def test_chaos(lab, request):
         site.serve("reviews", "n3")
 
     faults = {"kill": ending(signal.SIGKILL), "stop": ending(signal.SIGTERM), "freeze": ending(signal.SIGSTOP), "cut a border": cut_border, "cut": cut,
-              "reload": lambda site, node: site.command("reload", node=node, timeout=120), "replace a workload": replace_workload,
-              "rotate": lambda site, node: site.command("rotate-join-secret", node=node, timeout=120)}
+              "reload": lambda site, node: site.command("node", "reload", node=node, timeout=120), "replace a workload": replace_workload,
+              "rotate": lambda site, node: site.command("cluster", "rotate-join-secret", node=node, timeout=120)}
     crossing = [SiteLoad(lab.in_east, shared("west"), 10).__enter__(), SiteLoad(lab.in_west, shared("east"), 10).__enter__()]
     forbidden = SiteLoad(stranger, shared("east"), 2).__enter__()
     try:

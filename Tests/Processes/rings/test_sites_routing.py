@@ -152,7 +152,7 @@ def test_the_news_of_500_services_stays_current(lab):
     lab.west.serve("many", "n2")
     lab.east.await_import(lab.west, names[-2], 1)
     assert lab.client.place(shared(names[-2])) == "west"
-    eventually(lambda: f"{names[-1]} is not exported: the limit is 500 services" in lab.west.command("sites"), "the limit is named")
+    eventually(lambda: f"{names[-1]} is not exported: the limit is 500 services" in lab.west.command("site", "list"), "the limit is named")
     lab.west.delete(*services, *map(export, names))
     eventually(lambda: len(lab.east.view(lab.west)["imports"]) == 1, "they are withdrawn", 60)
 
@@ -238,14 +238,14 @@ def test_a_withdrawn_workload_stays_so_and_keeps_its_identity(lab):
     solo.start()
     solo.serve("hello")
     client = solo.client()
-    solo.command("withdraw", "client-v1")
+    solo.command("workload", "withdraw", "client-v1")
     # All workloads need new certificates for it.
     solo.command("site", "domain", "renamed.example", timeout=120)
     assert b"renamed.example" in client.call("hello")[1]
     solo.kill("n1")
     solo.restart("n1")
     client.reaches("hello", "solo")
-    assert {item["name"]: item["health"] for item in solo.json("workloads")} == {"client-v1": "leaving", "hello-v1": "healthy"}
+    assert {item["name"]: item["health"] for item in solo.json("workload", "list")} == {"client-v1": "leaving", "hello-v1": "healthy"}
 
 
 def test_a_job_begins_with_a_certificate_of_the_present_ca_and_domain(lab):
@@ -257,12 +257,12 @@ def test_a_job_begins_with_a_certificate_of_the_present_ca_and_domain(lab):
     shutil.copy(f"{jobs.directory}/ca-cert.pem", f"{jobs.directory}/root-cert.pem")
     job = [*jobs.prefix("n1"), jobs.program, "exec", "--config", jobs.cluster_file, "--capture", "private", "--",
            "cat", f"{jobs.directory}/.mesh/n1/pki/workload.default.default-cert.pem"]
-    for change, issuer, domain in ((("ca", "use", jobs.directory), "operator", "jobs"), (("ca", "built-in"), "jobs.example", "jobs"),
+    for change, issuer, domain in ((("cert", "ca", "use", jobs.directory), "operator", "jobs"), (("cert", "ca", "built-in"), "jobs.example", "jobs"),
                                    (("site", "domain", "later.example"), "jobs.example", "later")):
         jobs.command(*change, timeout=300)
         shown = subprocess.check_output(["openssl", "x509", "-noout", "-issuer", "-ext", "subjectAltName"], input=subprocess.check_output(job)).decode()
         assert re.search(f"issuer=.*{issuer}", shown) and f"spiffe://{domain}.example/" in shown, change
-        eventually(lambda: not jobs.json("workloads"), "the job has ended")
+        eventually(lambda: not jobs.json("workload", "list"), "the job has ended")
 
 
 def test_sites_and_streams_beyond_the_limits_are_refused(lab):
@@ -285,5 +285,5 @@ def test_sites_and_streams_beyond_the_limits_are_refused(lab):
 
         client.reaches(HELLO, "host")
         eventually(is_refused, "unfinished uploads take all streams", 120)
-        eventually(lambda: "its connections beyond 256 at one border are refused" in host.command("sites"), "the limit is named")
+        eventually(lambda: "its connections beyond 256 at one border are refused" in host.command("site", "list"), "the limit is named")
     client.reaches(HELLO, "host")

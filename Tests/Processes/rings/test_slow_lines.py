@@ -260,13 +260,13 @@ def test_a_promotion_cuts_no_call_of_another_site(lab):
 
 def test_a_restored_site_keeps_its_name(lab):
     east, west = lab.east, lab.west
-    east.command("backup", backup := f"{east.directory}/backup")
+    east.command("cluster", "backup", backup := f"{east.directory}/backup")
     for name in list(east.processes):
         east.kill(name)
     with east.editing() as file:
         file.update(cluster="east-2", dataDirectory="restored/{node}", nodes=file["nodes"][:1])
     del east.addresses["n2"]
-    east.command("restore", backup)
+    east.command("cluster", "restore", backup)
     east.restart("n1")
     east.serve("db", "n1")
     east.command("site", "remove", "west")

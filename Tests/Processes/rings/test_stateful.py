@@ -54,12 +54,12 @@ def test_suggested_policies_and_the_operators_make_a_default_deny(system):
     system.as_app("pgbench -q -i -h db -U postgres")
     eventually(lambda: h1.text("redis-cli -p 26379 sentinel sentinels main | grep -c '^runid' || true") == "2", "the Sentinels have met", 120)
     h1.run("""cd /tmp; mesh-node policy suggest >policies.yaml
-        mesh-node allow default/operator --everywhere --dry-run >operators.yaml
+        mesh-node policy allow default/operator --everywhere --dry-run >operators.yaml
         mesh-node apply --wait --timeout 1m -f policies.yaml -f operators.yaml""")
     if system.is_whole:
-        h1.run("mesh-node allow app queue")
+        h1.run("mesh-node policy allow app queue")
     assert not h1.succeeds(as_unit("app", "redis-cli -h h2 ping | grep PONG"))
-    h1.refuses("mesh-node allow --remove app pg", "pg-callers")
+    h1.refuses("mesh-node policy allow --remove app pg", "pg-callers")
     assert not h1.succeeds("etcdctl endpoint health --cluster")
     h1.run(f"{OPERATOR} etcdctl endpoint health --cluster --command-timeout 1m")
     h1.run(f"PGPASSWORD=pw {OPERATOR} pg_basebackup -c fast -h h2 -U replicator -D /tmp/backup; rm -r /tmp/backup")
@@ -96,7 +96,7 @@ def test_upgrades_end_no_connection_and_a_policy_does(system, timed):
 
 def test_a_restart_of_patroni_alone_ends_no_session(system):
     patronictl, before = f"{OPERATOR} patronictl -c /etc/patroni/config.yml", system.query("select pid from pg_stat_replication order by 1")
-    assert "db-replicas" not in [edge.split()[0].removeprefix("default/") for edge in system.h1.text("mesh-node edges").splitlines() if edge]
+    assert "db-replicas" not in [edge.split()[0].removeprefix("default/") for edge in system.h1.text("mesh-node top edges").splitlines() if edge]
     with system.client("news", f"{CLIENTS} listen h2") as news:
         eventually(news, "the client listens", 60)
         system.h1.run(f"{patronictl} pause --wait")
@@ -167,7 +167,7 @@ def test_calls_follow_the_address_of_keepalived(system):
 
     h1 = system.h1
     assert f"mesh-node workload floating-address add {FLOATING}" in h1.text("mesh-node adopt")
-    h1.run(f"mesh-node floating-address add {FLOATING}")
+    h1.run(f"mesh-node workload floating-address add {FLOATING}")
     assert FLOATING not in h1.text("mesh-node adopt")
     eventually(lambda: server() == ADDRESSES["h3"], "calls reach the holder", 60)
     assert {server() for _ in range(5)} == {ADDRESSES["h3"]}
@@ -178,7 +178,7 @@ def test_calls_follow_the_address_of_keepalived(system):
         system.h3.run("systemctl stop keepalived")
         eventually(lambda: server() == ADDRESSES["h2"], "calls reach the next holder", 60)
         assert not h1.succeeds("systemctl is-active client-idle")
-    assert f"{FLOATING} by h2" in h1.text("mesh-node floating-address list")
+    assert f"{FLOATING} by h2" in h1.text("mesh-node workload floating-address list")
 
 
 def test_a_restart_of_the_only_instance_fails_no_request(system):
@@ -186,7 +186,7 @@ def test_a_restart_of_the_only_instance_fails_no_request(system):
     h2.write("/etc/systemd/system/orders.service", f"[Service]\nExecStart={CLIENTS} orders\nStandardOutput=append:/tmp/orders\n")
     h2.run("systemctl daemon-reload; mesh-node attach orders --service-account orders --port 8000 --health-listening; systemctl start orders")
     system.apply(document("Service", "orders", {"ports": [{"name": "http", "port": 8000}]}, annotations={"mesh-node.io/wait-for-endpoint": "2m"}))
-    h2.run("mesh-node allow app orders")
+    h2.run("mesh-node policy allow app orders")
     system.h1.await_service("orders")
     with system.client("posts", f"{CLIENTS} post http://orders:8000") as lines:
         for _ in range(2):
@@ -237,12 +237,12 @@ def test_maintenance_stops_the_applications_first(system):
     assert not system.h1.succeeds(f"curl -sm 20 {host.name}:5432")
     host.run("systemctl stop repair; systemctl start patroni")
     system.await_replicas()
-    host.run("mesh-node maintenance begin")
+    host.run("mesh-node node maintenance begin")
     stopped = {unit: int(host.text(f"systemctl show --value -p InactiveEnterTimestampMonotonic {unit}")) for unit in ("patroni", "etcd", "mesh-node")}
     assert 0 < stopped["patroni"] < stopped["mesh-node"] and not host.succeeds("systemctl is-active patroni etcd redis-server mesh-node")
     host.run("dpkg -i /opt/mesh-node.deb; ! systemctl is-active mesh-node")
     assert "mesh-node node maintenance end" in host.run("mesh-node check", check=False).stdout
-    system.h1.refuses("mesh-node maintenance begin", "no quorum")
+    system.h1.refuses("mesh-node node maintenance begin", "no quorum")
     system.query("insert into writes values (0)")
     eventually(lambda: "maintenance" in problems(system.h1) and len(problems(system.h1)) == 1, "top has one line", 120)
     assert [problem["level"] for problem in system.h1.json("mesh-node top -o json")["problems"]] == ["warning"]
@@ -258,9 +258,9 @@ def test_maintenance_outlasts_a_reboot_and_ends_with_the_units_back(system):
     host.run("systemctl start redis-server")
     assert not host.succeeds("systemctl is-active patroni etcd redis-server mesh-node")
     host.run("systemctl restart keepalived; mv /etc/patroni/config.yml /etc/patroni/away")
-    eventually(lambda: "patroni.service (inactive)" in host.run("mesh-node maintenance end --timeout 5s", check=False).stdout, "end fails", 120)
+    eventually(lambda: "patroni.service (inactive)" in host.run("mesh-node node maintenance end --timeout 5s", check=False).stdout, "end fails", 120)
     assert "maintenance" in problems(system.h1)
-    host.run("mv /etc/patroni/away /etc/patroni/config.yml; mesh-node maintenance end; systemctl is-active patroni")
+    host.run("mv /etc/patroni/away /etc/patroni/config.yml; mesh-node node maintenance end; systemctl is-active patroni")
     eventually(lambda: "maintenance" not in problems(system.h1), "the others hear of the end", 60)
     system.await_replicas()
 
@@ -300,7 +300,7 @@ def test_the_way_back_cuts_no_connection(system):
 
 def test_a_host_that_has_left_has_no_failed_unit(system):
     h3 = system.h3
-    h3.run("mesh-node leave --yes")
+    h3.run("mesh-node node leave --yes")
     eventually(lambda: h3.text("systemctl show --value -p ActiveState mesh-node") in ("inactive", "failed"), "the unit ends", 60)
     assert "mesh" not in h3.text("systemctl --failed")
     h3.run("dpkg --purge mesh-node")

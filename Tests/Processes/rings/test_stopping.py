@@ -27,7 +27,7 @@ def stop_again_and_again(program, rounds, seed):
     """The faults of two nodes that keep their data, each stopped at a moment of its own."""
     draw, faults = random.Random(seed), []
     with Mesh(program, network=f"127.77.{seed % 250}") as mesh:
-        mesh.command("init")
+        mesh.command("cluster", "init")
         for _ in range(rounds):
             nodes = {name: mesh.start_node(name) for name in mesh.addresses}
             for process in nodes.values():
@@ -55,7 +55,7 @@ def test_no_command_runs_the_clean_up_of_libraries(mesh_node, tmp_path):
     subprocess.run([shutil.which("cc") or "clang", "-shared", "-fPIC", "-x", "c", "-o", tmp_path / "fatal.so", "-"], input=FATAL_CLEAN_UP, text=True, check=True)
     preloaded = ["env", f"LD_PRELOAD={tmp_path}/fatal.so"]
     with Mesh(mesh_node, nodes=1) as mesh:
-        mesh.command("init")
+        mesh.command("cluster", "init")
         node = mesh.spawn("n1", [*preloaded, *mesh.command_line("n1", "start")])
         eventually(lambda: mesh.is_ready("n1"), "the node is ready", 120)
         for words, status in [(["--help"], 0), (["members"], 0), (["get", "service", "none"], 1), (["members", "--none"], 2)]:

@@ -80,7 +80,7 @@ def try_subtle(program):
             options = ("--service-port", "80", "--protocol", "tcp" if service == "db" else "http")
             scene.run(service, port, [*application, service, scene.addresses[node], str(port)], node, options)
         for node in scene.addresses:
-            eventually(lambda node=node: sum(one["health"] == "healthy" for one in scene.json("workloads", node=node)) == 4, "the servers run", 120)
+            eventually(lambda node=node: sum(one["health"] == "healthy" for one in scene.json("workload", "list", node=node)) == 4, "the servers run", 120)
         scene.run("front", 9110, [*application, "front"], "n1")
         eventually(lambda: all(scene.answered(node, "source") > 40 for node in scene.addresses), "all callers have a past", 120)
         return {name: outcome(scene.try_out(json.dumps(change), "--trial", "40s"), 1)["reason"] for name, (change, _) in SUBTLE.items()}
@@ -95,7 +95,7 @@ def try_all(program, bad, good):
         entrance = document("VirtualService", "entrance", {"hosts": ["*"], "gateways": ["entrance"], "http": [TO_API]})
         scene.apply("\n---\n".join(map(json.dumps, [*gateway(), entrance])))
         for node in scene.addresses:
-            eventually(lambda node=node: sum(one["health"] == "healthy" for one in scene.json("workloads", node=node)) == 4, "the servers run", 120)
+            eventually(lambda node=node: sum(one["health"] == "healthy" for one in scene.json("workload", "list", node=node)) == 4, "the servers run", 120)
         for service, node, urls in (("front", "n1", ["api/v1", "api/wp-admin"]), ("batch", "n2", ["api/v2", "ledger/"])):
             scene.run(service, 9100 + len(scene.processes), [*APPLICATION, "call", *(f"http://{url}" for url in urls)], node)
         scene.spawn("visitor", [*APPLICATION, "call", f"http://{scene.addresses['n3']}:8080/v1"])

@@ -125,7 +125,7 @@ def the_requests_of_envoy_drop_a_trial(program, _):
         scene.start_applications("--xds", "envoy", "--envoy=envoy", "--envoy=--concurrency", "--envoy=1")
         for node in scene.addresses:
             eventually(lambda node=node: scene.json("status", node=node)["xdsClients"], f"{node} has its Envoy", 120)
-        eventually(lambda: "web" in scene.command("edges"), "Envoy reports requests", 120)
+        eventually(lambda: "web" in scene.command("top", "edges"), "Envoy reports requests", 120)
         trial = outcome(scene.try_out(LOST_ROUTE, "--trial", "2m", "--trial-nodes", "n2"), 1)
         assert "failed or were refused on n2" in trial["reason"], trial
 

@@ -113,7 +113,7 @@ def question(number):
 @pytest.fixture(scope="module")
 def site(mesh_node):
     needs.programs("knotd", "dig")
-    with UDPMesh(mesh_node, start_options=["--workers", "2"], reloads=True) as site:
+    with UDPMesh(mesh_node, start_options=["--threads", "2"], reloads=True) as site:
         site.start()
         site.write("knot.conf", KNOT.format(folder=site.directory, address=site.addresses["n2"]))
         site.write("zone", ZONE)
@@ -280,7 +280,7 @@ def test_a_flow_moves_on_when_its_application_leaves(site):
 
 @pytest.mark.parametrize("node", ["n1", "n2"])
 def test_reload_loses_no_question(site, node):
-    reloading = subprocess.Popen([site.program, "reload", "-o", "json", "--config", site.cluster_file, "--node", node], stdout=subprocess.PIPE)
+    reloading = subprocess.Popen([site.program, "node", "reload", "-o", "json", "--config", site.cluster_file, "--node", node], stdout=subprocess.PIPE)
     with reloading, site.client(FAR) as steady:
         assert ask(steady) == b"far"
         while reloading.poll() is None:

@@ -33,7 +33,7 @@ class Lab(Mesh):
     """Every control node has a gateway. n1 to n3 vote."""
 
     def __init__(self, program: str, nodes: int, lifetime: int = 86400) -> None:
-        super().__init__(program, nodes=nodes, gateways=NODES, start_options=("--workers", "1"))
+        super().__init__(program, nodes=nodes, gateways=NODES, start_options=("--threads", "1"))
         self.root: pathlib.Path = pathlib.Path(self.directory)
         self.configure(certificates={"workloadSeconds": lifetime, "nodeSeconds": lifetime}, accessLog="off")
         self.write_config("routes.yaml", ROUTES)
@@ -66,7 +66,7 @@ class Lab(Mesh):
         eventually(lambda: all(answers(self.addresses[node]) for node in gateways), f"{gateways} carry calls", 120)
 
     def leaves(self, node: str) -> list[dict]:
-        return [one for one in self.json("certificates", node=node, check=False) if one["kind"] != "ca"]
+        return [one for one in self.json("cert", "list", node=node, check=False) if one["kind"] != "ca"]
 
     def last_end(self, *nodes: str) -> int:
         return max(calendar.timegm(time.strptime(one["notAfter"], "%Y-%m-%dT%H:%M:%SZ")) for node in nodes for one in self.leaves(node))
@@ -157,7 +157,7 @@ def test_an_operators_ca_has_no_stand_in_but_local_calls_go_on(mesh_node):
         subprocess.run(["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/O=operator", "-addext", "keyUsage=critical,keyCertSign",
                         "-keyout", "ca-key.pem", "-out", "ca-cert.pem"], cwd=lab.root, check=True, capture_output=True)
         shutil.copy(lab.root / "ca-cert.pem", lab.root / "root-cert.pem")
-        lab.command("ca", "use", lab.directory)
+        lab.command("cert", "ca", "use", lab.directory)
         eventually(lambda: all("operator" in one["issuer"] for one in lab.leaves("n3")), "the operator's CA has signed", 120)
         lab.kill("n1", "n2")
         lab.await_deadline("n3")
@@ -168,7 +168,7 @@ def test_an_operators_ca_has_no_stand_in_but_local_calls_go_on(mesh_node):
 
 def test_a_backup_is_current_or_leaves_the_old_file(mesh_node):
     def refusal(*options: str) -> str:
-        done = lab.attempt("backup", str(file), *options, node="n3")
+        done = lab.attempt("cluster", "backup", str(file), *options, node="n3")
         assert done.returncode != 0 and file.read_bytes() == good, done
         return done.stderr
 
@@ -176,14 +176,14 @@ def test_a_backup_is_current_or_leaves_the_old_file(mesh_node):
         lab.start()
         lab.apply(document("PeerAuthentication", "default", {"mtls": {"mode": "STRICT"}}), options=())
         file = lab.root / "nightly"
-        revision = lab.json("backup", str(file), node="n3")["revision"]
+        revision = lab.json("cluster", "backup", str(file), node="n3")["revision"]
         good = file.read_bytes()
         assert b"PeerAuthentication" in good
-        assert subprocess.run(["prlimit", "--fsize=100", *lab.command_line("n3", "backup", str(file))], capture_output=True).returncode == 1
+        assert subprocess.run(["prlimit", "--fsize=100", *lab.command_line("n3", "cluster", "backup", str(file))], capture_output=True).returncode == 1
         assert file.read_bytes() == good and not list(lab.root.glob("nightly.*"))
         lab.kill("n1", "n2")
         assert "backup --local" in refusal()
-        assert lab.json("backup", "--local", "other", node="n3")["revision"] == revision
+        assert lab.json("cluster", "backup", "--local", "other", node="n3")["revision"] == revision
         lab.kill("n3")
         shutil.rmtree(lab.data("n3"))
         lab.start_node("n3")
@@ -212,7 +212,7 @@ def test_a_node_repairs_what_it_can_get_again(with_worker, node, files, content)
         path.write_bytes(content)
     lab.restart(node)
     lab.await_calls("n3")
-    eventually(lambda: lab.attempt("backup", "/dev/null", node=node).returncode == 0, "it has the cluster's state", 120)
+    eventually(lambda: lab.attempt("cluster", "backup", "/dev/null", node=node).returncode == 0, "it has the cluster's state", 120)
     eventually(lambda: all(f"{path.name}.damaged" in lab.log(node, 1000) for path in paths), "the log names what was set aside")
 
 

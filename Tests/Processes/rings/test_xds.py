@@ -494,7 +494,7 @@ def test_bookinfo_behind_envoy_has_one_trace_and_one_map(mesh):
                    and {span["parent"] for span in spans} - {span["id"] for span in spans} == {""} for spans in traces.values())
 
     def missing_edges():
-        shown = mesh.json("edges")
+        shown = mesh.json("top", "edges")
         return edges - {(edge["source"], edge["destination"]) for edge in shown if edge["mutualTLS"]}
 
     edges = {("istio-ingressgateway", "productpage"), ("productpage", "details"), ("productpage", "reviews"), ("reviews", "ratings")}
@@ -554,7 +554,7 @@ def test_no_call_fails_while_the_node_dies_restarts_and_reloads(mesh):
                 becomes(lambda: mesh.is_ready("n1"), True, "the node is ready", 120)
                 mesh.apply(*routes(version))
                 becomes(versions, {version}, "a change after the restart", 120)
-            mesh.command("reload", timeout=200)
+            mesh.command("node", "reload", timeout=200)
             mesh.apply(*routes("v1"))
             becomes(versions, {"v1"}, "a change after the reload", 120)
     assert set().union(*seen) <= {"v1", "v2", "v3"}, collections.Counter(name for names in seen for name in names)

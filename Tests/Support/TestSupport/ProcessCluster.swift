@@ -18,7 +18,7 @@ open class ProcessCluster {
   /// What the nodes' environment has besides the test's own, as `NAME=value`.
   public var environment: [String] = []
   /// How nodes are started.
-  public var startOptions = ["--workers", "1"]
+  public var startOptions = ["--threads", "1"]
   /// What nodes are started by, with their command line as further arguments.
   public var wrapper: [String] = []
 
@@ -97,7 +97,7 @@ open class ProcessCluster {
 
   /// Makes the join secret.
   public func initialize() throws {
-    let result = try command(["init"])
+    let result = try command(["cluster", "init"])
     guard result.status == 0 else { throw Unexpected("init: \(result.errors)") }
   }
 

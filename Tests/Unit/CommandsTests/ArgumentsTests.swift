@@ -5,10 +5,10 @@ import Testing
 @Suite struct ArgumentsTests {
   @Test(arguments: [
     ("members", "members"), ("nodes", "members"), ("get nodes", "members"), ("--version", "version"),
-    ("node drain n1", "node drain"), ("drain n1", "node drain"), ("node --config c.json drain n1", "node drain"),
+    ("node drain n1", "node drain"), ("node --config c.json drain n1", "node drain"),
     ("-n shop get pods", "workload list"), ("help cluster restore", "cluster restore"),
   ])
-  func `a command is found by its path, name or alias`(line: String, path: String) throws {
+  func `a command is found by its path or alias`(line: String, path: String) throws {
     #expect(try Arguments(line: line).command == path)
   }
 
@@ -49,6 +49,32 @@ import Testing
   ])
   func `a wrong line is refused with advice`(line: String, message: String) {
     #expect(refusal { try Arguments(line: line) } == message)
+  }
+
+  @Test(arguments: CommandTree.commands.filter { $0.path != $0.name && $0.name != "keep-certificate" }.map(\.name))
+  func `a command without its group is answered with its path`(name: String) throws {
+    let path = try #require(CommandTree.command(named: name)).path
+    #expect(refusal { try Arguments(line: name) } == "there is no command '\(name)'; did you mean '\(path)'?")
+  }
+
+  @Test(arguments: [
+    ("kubeconfig", "cluster kubeconfig", "--credential --config /c.json --node n1 --role viewer --id 7 --secrets"),
+    ("container-runtime", "workload container-runtime", "hold /run/bundle 15"),
+    ("container-runtime", "workload container-runtime", "hold -"),
+    ("keep-certificate", "cert keep", "a.example --directory=/etc/tls --namespace=default --config=/c.json --node=n1"),
+  ])
+  func `the command lines in users' files are read`(stored: String, path: String, rest: String) throws {
+    let read = try Arguments(line: "\(stored) \(rest)")
+    let expected = try Arguments(line: "\(path) \(rest)")
+    #expect(read.command == path && read.operands == expected.operands && read.values == expected.values)
+    #expect(read.flag("credential") == expected.flag("credential"))
+  }
+
+  @Test(arguments: ["--workers 4", "--workers=4"]) func `the stored name of an option is read but not shown`(option: String)
+    throws
+  {
+    #expect(try Arguments(line: "start \(option)").value("threads") == "4")
+    #expect(!Help.command(.start, nil, isFull: true).contains("--workers"))
   }
 
   @Test func `a typo is never corrected to a disruptive command`() {

@@ -153,7 +153,7 @@ import Testing
   }
 
   private static let commands: Set<String> = {
-    let spellings = CommandTree.commands.map(\.name) + CommandTree.parents.map(\.name) + Alias.all.map(\.spelling)
+    let spellings = CommandTree.topLevel.map(\.name) + CommandTree.parents.map(\.name) + Alias.all.map(\.spelling)
     // `help` prints the list of commands, and is not in it.
     return Set(spellings).union(["help"])
   }()

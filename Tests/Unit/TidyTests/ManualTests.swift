@@ -18,7 +18,7 @@ import Testing
     let former = moved.union(["workloads", "certs", "sites", "keep-certificate"])
     #expect(former.contains("forget"))
     for file in SourceTree.sources where file.has("mesh-node ") {
-      // Files that earlier releases wrote are recognised by their first line.
+      // Stored kubeconfigs are recognised by their first line.
       for line in file.lines where line.contains("mesh-node ") && !line.contains("// ") && !line.contains("Written by") {
         for match in line.matches(of: #/mesh-node ([a-z-]+)/#) where former.contains(match.output.1) {
           Issue.record("\(file.path): '\(match.output.0)' is a former spelling")

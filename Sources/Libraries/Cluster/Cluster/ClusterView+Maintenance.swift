@@ -14,7 +14,7 @@ public enum MaintenanceKeys {
 }
 
 extension ClusterView {
-  /// Whether the node is in maintenance, running or not: from `mesh-node maintenance begin` until its systemd units are back.
+  /// Whether the node is in maintenance, running or not: from `node maintenance begin` until its systemd units are back.
   public func isInMaintenance(_ node: NodeName) -> Bool {
     let isRecorded = control.auxiliary.records[MaintenanceKeys.records.key(name: node.string)] != nil
     let isDownForMaintenance: Bool = isRecorded && member(node)?.state.isLive != true

@@ -111,7 +111,7 @@ public struct AttachedUnit: Hashable, Sendable {
     public var slice = "system.slice"
     /// `UnitFacts.resourceShares`
     public var resourceShares: [String] = []
-    /// Arguments of `mesh-node run` and `mesh-node withdraw`.
+    /// Arguments of `mesh-node run` and `mesh-node workload withdraw`.
     public var run: [String] = []
     public var withdraw: [String] = []
     public var failsClosed = false

@@ -65,7 +65,7 @@ public struct OptionsFile: Sendable {
   /// The further services of `--service-check`, in the namespace of `service`.
   public var checkedServices: [String] { values(of: "service-check").map { String($0.prefix { $0 != "=" }) } }
 
-  /// The name of the unit's workload, which is the last argument of its `mesh-node withdraw` command.
+  /// The name of the unit's workload, which is the last argument of its `mesh-node workload withdraw` command.
   public var workload: String? { arguments(in: "WITHDRAW_OPTIONS").last }
 
   public var privatePortLabels: [String] {

@@ -1,7 +1,7 @@
 import Distributed
 import Transport
 
-/// Provides this node's data for the report of `mesh-node diagnose`.
+/// Provides this node's data for the report of `mesh-node cluster diagnose`.
 public distributed actor DiagnosisActor: MeshActor {
   public static let name = "diagnosis"
   public static let targets = [

@@ -77,7 +77,7 @@ extension NodeCluster {
     start(index)
   }
 
-  /// As `mesh-node recover-quorum --yes`, between a stop and a start of the node.
+  /// As `mesh-node cluster recover-quorum --yes`, between a stop and a start of the node.
   mutating func recoverQuorum(on index: Int) {
     narrate("the quorum is recovered on \(nodes[index].name)")
     checker.expectsOneHistory = false

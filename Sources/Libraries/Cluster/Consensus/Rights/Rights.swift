@@ -2,7 +2,7 @@ import Primitives
 
 /// The part of the control state that defines restricted, non-administrator permissions.
 public struct Rights: Hashable, Sendable {
-  /// Set by `mesh-node harden`, which revokes the permissions that earlier releases gave every local user and object.
+  /// Set by `mesh-node cluster harden`, which revokes the permissions that earlier releases gave every local user and object.
   public internal(set) var isHardened = false
   /// The worker nodes and their allowed identities (none once removed). All other members are control nodes.
   public internal(set) var workers: [NodeName: WorkerGrant] = [:]

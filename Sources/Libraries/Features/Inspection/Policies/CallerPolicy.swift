@@ -1,6 +1,6 @@
 import Primitives
 
-/// The AuthorizationPolicy that `mesh-node allow` keeps for one application: a rule with its callers for each set of ports.
+/// The AuthorizationPolicy that `policy allow` keeps for one application: a rule with its callers for each set of ports.
 ///
 /// It works on the object's JSON, so that rules and labels which people have added stay as they are.
 public struct CallerPolicy: Sendable {

@@ -6,7 +6,7 @@ import Membership
 import MeshActors
 import Primitives
 
-/// Turns hardening on or off for `mesh-node harden`, and collects the findings of all nodes.
+/// Turns hardening on or off for `mesh-node cluster harden`, and collects the findings of all nodes.
 struct ClusterHardening {
   let cluster: ClusterRuntime
   let nodeFindings: NodeFindings

@@ -64,7 +64,7 @@ struct Kubeconfigs {
         HardeningFinding(
           .closes, subject: "Kubernetes API",
           reason:
-            "kubeconfigs that `kubeconfig list` does not show, such as those of earlier releases, work and cannot be revoked",
+            "kubeconfigs that `cluster kubeconfig list` does not show, such as those of earlier releases, work and cannot be revoked",
           remedy: remedy))
     }
     if rights.kubeconfigs.contains(where: { $0.role == "canary" && $0.namespaces.isEmpty && !$0.isRevoked }) {

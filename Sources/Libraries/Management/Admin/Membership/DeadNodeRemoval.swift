@@ -6,7 +6,7 @@ import Networking
 import Primitives
 import Telemetry
 
-/// Runs on the Raft leader and removes nodes dead for `forgetDeadNodesSeconds`, as `mesh-node forget` does.
+/// Runs on the Raft leader and removes nodes dead for `forgetDeadNodesSeconds`, as `mesh-node node forget` does.
 package struct DeadNodeRemoval: NodeComponent {
   let cluster: ClusterRuntime
   let access: ConnectedCluster

@@ -99,7 +99,7 @@ public struct GatewayProbeResult: Codable, Sendable {
   public var reason: String?
   /// The application's status code, if it is 4xx.
   public var status: Int?
-  /// The gateway's name for `mesh-node allow`; set if the backend denied it because no rule allows it.
+  /// The gateway's name for `mesh-node policy allow`; set if the backend denied it because no rule allows it.
   public var unallowedCaller: String?
   /// Nil from versions in which Istio's API and the Gateway API cannot share a port. Remove when support for 0.3 ends.
   public var sharesPorts: Bool? = true

@@ -1,4 +1,4 @@
-/// The answer of `mesh-node harden`.
+/// The answer of `mesh-node cluster harden`.
 public struct HardeningReport: Codable, Sendable, Hashable {
   public var hardened: Bool
   public var findings: [HardeningFinding]

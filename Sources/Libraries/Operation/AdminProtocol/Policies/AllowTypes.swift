@@ -1,4 +1,4 @@
-/// The request of `mesh-node allow`.
+/// The request of `mesh-node policy allow`.
 public struct AllowRequest: Codable, Sendable, Hashable {
   /// The target that stands for all workloads of the namespace.
   public static let everywhere: String = "*"

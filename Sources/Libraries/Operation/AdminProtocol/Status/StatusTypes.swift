@@ -311,7 +311,7 @@ public struct LinkInfo: Codable, Sendable, Hashable {
   }
 }
 
-/// One certificate of `mesh-node certificates`.
+/// One certificate of `mesh-node cert list`.
 public struct CertificateInfo: Codable, Sendable, Hashable {
   public var name: String
   /// node, workload, gateway, client-ca or ca.

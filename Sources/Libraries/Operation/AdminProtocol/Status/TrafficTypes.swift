@@ -1,4 +1,4 @@
-/// `mesh-node top` and `mesh-node edges`: the traffic of the last seconds in the whole mesh.
+/// `mesh-node top` and `mesh-node top edges`: the traffic of the last seconds in the whole mesh.
 public struct TrafficInfo: Codable, Sendable, Hashable {
   /// One for each cause, errors first.
   public var problems: [ProblemInfo]

@@ -41,7 +41,7 @@ public struct EndpointInfo: Codable, Sendable, Hashable {
   }
 }
 
-/// One row of `mesh-node workloads`.
+/// One row of `mesh-node workload list`.
 public struct WorkloadInfo: Codable, Sendable, Hashable {
   public var name: String
   public var namespace: String

@@ -39,5 +39,5 @@ struct Alias: Sendable {
   static func command(listing kind: String) -> Command? { CommandTree.command(spelled: "get \(kind.lowercased())")?.command }
 
   /// Commands that print a list. They accept `list` after their name, since `token list` and `gateway list` make it a habit.
-  static let listing: [Command] = [.members, .sites, .roles, .actors, .services, .workloads, .certificates, .history]
+  static let listing: [Command] = [.members, .roles, .actors, .services, .workloads, .history]
 }

@@ -89,13 +89,10 @@ public struct Arguments: Sendable {
     return nil
   }
 
-  /// Refuses options that belong to another subcommand. A command that has always accepted them only warns, for the sake of scripts.
-  func reportOptionsOfOtherSubcommands(of command: Command) throws(UsageError) {
+  func refuseOptionsOfOtherSubcommands(of command: Command) throws(UsageError) {
     guard let chosen = subcommand ?? command.subcommands.first(where: { $0.isDefault && operands.isEmpty }) else { return }
     for name in command.options.map(\.name) where !chosen.options.contains(name) && (flag(name) || value(name) != nil) {
-      let finding = "'\(command.path) \(chosen.name)' has no option --\(name)"
-      guard !command.traits.contains(.refusesOptionsOfOtherSubcommands), name != "filename" else { throw UsageError(finding) }
-      Terminal.errorLine("warning: \(finding), so it is ignored")
+      throw UsageError("'\(command.path) \(chosen.name)' has no option --\(name)")
     }
   }
 
@@ -132,7 +129,7 @@ public struct Arguments: Sendable {
     if word.hasPrefix("--") {
       let parts = word.dropFirst(2).split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
       let name = parts.first.map(String.init) ?? ""
-      if let option = options.first(where: { $0.name == name }) {
+      if let option = options.first(where: { $0.isSpelled("--\(name)") }) {
         return (option, parts.count > 1 ? String(parts[1]) : nil)
       }
       let near = Spelling.nearest(to: name, among: options.map(\.name)).map { "did you mean --\($0)?" }

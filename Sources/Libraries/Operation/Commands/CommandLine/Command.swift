@@ -10,6 +10,8 @@ struct CommandOption: Sendable {
   var values = Candidates()
   /// The heading under which the help lists it.
   var section: String = "options"
+  /// The name that the option has in users' files. It is read, but never shown.
+  var storedName: String?
 
   static func flag(_ name: String, short: Character? = nil, _ help: String) -> CommandOption {
     CommandOption(name: name, short: short, placeholder: nil, help: help)
@@ -25,7 +27,15 @@ struct CommandOption: Sendable {
   var synopsis: String { "\(short.map { "-\($0), " } ?? "    ")--\(name)\(placeholder.map { " " + $0 } ?? "")" }
 
   /// Whether `word` is this option without a value attached.
-  func isSpelled(_ word: String) -> Bool { word == "--\(name)" || word == short.map { "-\($0)" } }
+  func isSpelled(_ word: String) -> Bool {
+    word == "--\(name)" || word == short.map { "-\($0)" } || word == storedName.map { "--\($0)" }
+  }
+
+  func stored(as name: String) -> CommandOption {
+    var option = self
+    option.storedName = name
+    return option
+  }
 
   static func section(_ heading: String, _ options: [CommandOption]) -> [CommandOption] {
     options.map { option in
@@ -48,9 +58,9 @@ enum Scope: Sendable {
 
 /// A command: everything that `--help`, completion, parsing and dispatch need.
 struct Command: Sendable {
-  /// The single word that invokes the command, wherever the help lists it.
+  /// The single word that identifies the command. A user who types it for a command of a group gets a hint to the path.
   let name: String
-  /// The words by which the help lists it, such as `node drain`.
+  /// The words that invoke it, such as `node drain`.
   private(set) var path: String
   let group: Group
   /// The scope that applies when no subcommand is given.
@@ -82,8 +92,6 @@ struct Command: Sendable {
     case fitsEitherCluster
     /// The command undoes or removes something, so it never falls back from a finished demo to the installed node.
     case cleansUp
-    /// Options of other subcommands are an error rather than a warning, since this command never accepted them.
-    case refusesOptionsOfOtherSubcommands
   }
 
   enum Group: String, CaseIterable, Sendable {

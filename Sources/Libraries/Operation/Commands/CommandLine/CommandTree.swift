@@ -38,12 +38,14 @@ enum CommandTree {
 
   static func children(of path: String) -> [Command] { commands.filter { $0.path.hasPrefix("\(path) ") } }
 
-  /// Finds a command by path, name or alias, and returns it with the arguments that the alias implies.
+  /// Finds a command by path or alias, and returns it with the arguments that the alias implies.
   static func command(spelled spelling: String) -> (command: Command, implied: [String])? {
-    let alias = Alias.all.first { $0.spelling == spelling }
-    let wanted = alias?.command.name ?? spelling
-    return commands.first { $0.path == wanted || $0.name == wanted }.map { ($0, alias?.implied ?? []) }
+    if let command = commands.first(where: { $0.path == spelling }) { return (command, []) }
+    guard let alias = Alias.all.first(where: { $0.spelling == spelling }) else { return nil }
+    return command(named: alias.command.name).map { ($0, alias.implied) }
   }
+
+  static func command(named name: String) -> Command? { commands.first { $0.name == name } }
 }
 
 extension Command {

@@ -46,7 +46,7 @@ public enum Dispatcher {
     do {
       let arguments = try Arguments(words, for: command)
       if let subcommand = arguments.subcommand { name += " \(subcommand.name)" }
-      try arguments.reportOptionsOfOtherSubcommands(of: command)
+      try arguments.refuseOptionsOfOtherSubcommands(of: command)
       if arguments.flag("help") {
         Terminal.line(Help.command(command, arguments.subcommand, isFull: wantsFullHelp))
         ExitStatus.done.endProcess()

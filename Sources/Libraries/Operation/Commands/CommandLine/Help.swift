@@ -11,9 +11,8 @@ struct Help {
   private mutating func describe(_ command: Command, isFull: Bool) {
     let forms = command.operands.split(separator: " | ").map(String.init)
     let usages = (forms.isEmpty ? [""] : forms).map { [command.path, "[OPTIONS]", command.mainOptions, $0, command.program] }
-    let aliases =
-      [command.name] + Alias.ofCommands.filter { $0.command.name == command.name && $0.implied.isEmpty }.map(\.spelling)
-    introduce(usages, command.summary, command.discussion, aliases: aliases.filter { isFull && $0 != command.path })
+    let aliases = Alias.ofCommands.filter { $0.command.name == command.name && $0.implied.isEmpty }.map(\.spelling)
+    introduce(usages, command.summary, command.discussion, aliases: isFull ? aliases : [])
     let children = CommandTree.children(of: command.path).map { ($0.lastWord, $0.summary) }
     page.add(subcommands: children + command.subcommands.map { ($0.name, $0.summary) }, of: command.path)
     page.add(examples: command.examples + command.subcommands.compactMap(\.examples.first))

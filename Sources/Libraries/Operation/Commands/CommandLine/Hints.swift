@@ -12,7 +12,8 @@ enum Hints {
   static func refusal(ofCommand word: String, under parent: ParentCommand?) -> String {
     let shown = Terminal.clean(word)
     guard let parent else { return "there is no command '\(shown)'" + (answer(toCommand: word).map { "; \($0)" } ?? "") }
-    let elsewhere = CommandTree.command(spelled: word).map { "did you mean: mesh-node \($0.command.path)" }
+    let meant = CommandTree.command(named: word) ?? CommandTree.command(spelled: word)?.command
+    let elsewhere = meant.map { "did you mean: mesh-node \($0.path)" }
     let choice = "expected \(alternatives(CommandTree.children(of: parent.name).map(\.lastWord)))"
     return "there is no command '\(parent.name) \(shown)'; \(elsewhere ?? choice)"
   }
@@ -21,10 +22,9 @@ enum Hints {
   private static func answer(toCommand name: String) -> String? {
     if let answer = answer(toMeaning: name.lowercased()) { return answer }
     let known = CommandTree.commands.map(\.name) + CommandTree.parents.map(\.name) + Alias.ofCommands.map(\.spelling)
-    guard let nearest = Spelling.nearest(to: name, among: known), !disruptive.contains(where: { $0.name == nearest }) else {
-      return nil
-    }
-    return "did you mean '\(CommandTree.commands.first { $0.name == nearest }?.path ?? nearest)'?"
+    guard let nearest = Spelling.nearest(to: name, among: known) else { return nil }
+    guard nearest == name || !disruptive.contains(where: { $0.name == nearest }) else { return nil }
+    return "did you mean '\(CommandTree.command(named: nearest)?.path ?? nearest)'?"
   }
 
   private static func answer(toMeaning name: String) -> String? {

@@ -9,6 +9,13 @@ struct Invocation {
   }
 
   private static let helpWords: [String] = ["--help", "-h"]
+  /// Reads stored data: releases up to 0.6.0 wrote command lines that begin so into kubeconfigs, into the hooks of container
+  /// engines, and into the units of `cert keep --install`.
+  private static let storedLines: [(start: [String], path: [String])] = [
+    (["kubeconfig", "--credential"], ["cluster", "kubeconfig"]),
+    (["container-runtime", "hold"], ["workload", "container-runtime"]),
+    (["keep-certificate"], ["cert", "keep"]),
+  ]
 
   let target: Target
   /// `--help --all`
@@ -16,6 +23,7 @@ struct Invocation {
 
   init(_ typed: [String]) {
     var words = typed
+    if let stored = Self.storedLines.first(where: { typed.starts(with: $0.start) }) { words = stored.path + typed.dropFirst() }
     var leading = Self.takeOptions(&words, of: CommandTree.commands)
     if words.first == "--version" { words[0] = Command.version.name }
     if words.first == "help" {

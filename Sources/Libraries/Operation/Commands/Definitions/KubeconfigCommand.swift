@@ -106,6 +106,7 @@ private func manageKubeconfigs(_ arguments: Arguments, _ client: AdminClient) th
 private struct Kubeconfig {
   /// The only version that kubectl 1.20 knows; later ones take it, too.
   private static let execVersion = "client.authentication.k8s.io/v1beta1"
+  /// Stored kubeconfigs are recognised by this line, so its words must not change.
   private static let header = "# Written by mesh-node kubeconfig, which may replace this file.\n"
 
   private let arguments: Arguments
@@ -197,7 +198,9 @@ private struct Kubeconfig {
     if isEmbedded {
       return ["client-certificate-data: \(base64(access.certificate))", "client-key-data: \(base64(key.pemText))"]
     }
-    var words = ["kubeconfig", "--credential", "--config", try absolute(ClusterFile.path(arguments)), "--node", node]
+    var words = [
+      "cluster", "kubeconfig", "--credential", "--config", try absolute(ClusterFile.path(arguments)), "--node", node,
+    ]
     words += ["role", "user", "lifetime"].flatMap { name in arguments.value(name).map { ["--\(name)", $0] } ?? [] }
     if let id = access.id { words += ["--id", id] }
     if request.readsSecrets { words.append("--secrets") }

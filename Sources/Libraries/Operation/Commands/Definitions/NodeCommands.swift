@@ -46,8 +46,8 @@ extension Command {
       """,
     examples: ["mesh-node start", "mesh-node start --token @token --node n4 --address 10.0.0.4"],
     options: [
-      .value("threads", "N", "the number of proxy threads (default: one for each core)"),
-      .value("workers", "N", "the same as --threads"),
+      // /etc/default/mesh-node may say --workers, and a node of 0.6.0 starts its successor with it.
+      .value("threads", "N", "the number of proxy threads (default: one for each core)").stored(as: "workers"),
       .value("drain", "TIME", "how long running requests may take at shutdown (default: terminationDrainDuration, 5s)"),
       .value("log", "FILE", "write the node's log to FILE instead of standard error"),
       .flag("rejoin", "bring back a node that has left the cluster"),

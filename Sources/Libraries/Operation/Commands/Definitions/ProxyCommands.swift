@@ -28,8 +28,8 @@ extension Command {
     ]
   ) { arguments in
     if let word = arguments.operands.dropFirst().first {
-      throw UsageError(
-        "'config \(arguments.operands[0])' takes no argument '\(word)'; filter with --fqdn HOST or --workload NAME")
+      let filters = arguments.subcommand.map { "; filter with " + alternatives($0.options.map { "--\($0)" }) } ?? ""
+      throw UsageError("'config \(arguments.operands[0])' takes no argument '\(word)'\(filters)")
     }
     let client = try AdminClient(arguments)
     let format = try arguments.format

@@ -4,7 +4,7 @@ import Primitives
 
 extension Command {
   static let rollout: Command = Command(
-    "rollout", .traffic, scope: .cluster, traits: [.refusesOptionsOfOtherSubcommands],
+    "rollout", .traffic, scope: .cluster,
     summary: "run a canary release with automatic rollback",
     discussion: "Without a subcommand, it lists the releases.",
     subcommands: [

@@ -9,7 +9,7 @@ extension Command {
   ]
 
   static let trial = Command(
-    "trial", .configure, scope: .cluster, traits: [.refusesOptionsOfOtherSubcommands],
+    "trial", .configure, scope: .cluster,
     summary: "show or abort a change that runs on a few nodes first",
     discussion: """
       mesh-node apply --trial starts a trial. It continues even if that command is interrupted. Without a subcommand, this

@@ -22,7 +22,7 @@ final class DemoCluster {
     let kind: Kind
     let arguments: [String]
     var process: ChildProcess?
-    /// The PID of a node process started by `mesh-node reload` or by the user instead of by the demo.
+    /// The PID of a node process started by `mesh-node node reload` or by the user instead of by the demo.
     var replacement: pid_t?
     var processID: pid_t? { replacement ?? process?.pid }
     var restartAt: ContinuousClock.Instant?
@@ -46,7 +46,7 @@ final class DemoCluster {
   }
 
   private func child(_ node: ClusterFile.Node) -> Child {
-    let start = ["start", "--node", node.name.string, "--workers", "1", "--config", plan.file.path]
+    let start = ["start", "--node", node.name.string, "--threads", "1", "--config", plan.file.path]
     return Child(kind: .node(node.name.string), arguments: [options.programs.meshNode] + start)
   }
 

@@ -151,7 +151,7 @@ private struct KeepCertificateCommand {
 
   private func install() throws {
     let file = try ClusterFile.load(arguments)
-    var words = [try existingPath("/proc/self/exe"), "keep-certificate"] + hosts
+    var words = [try existingPath("/proc/self/exe"), "cert", "keep"] + hosts
     words += [
       "--directory=\(try existingPath(directory))", "--namespace=\(orders.namespace)",
       "--config=\(try existingPath(file.path))",

@@ -8,7 +8,7 @@ enum MaintenanceHold {
   private static let name: String = "mesh-maintenance.conf"
   private static let unitsDirectory: String = "/etc/systemd/system"
   private static let text: String = """
-    # Written by `mesh-node maintenance begin`, removed by `mesh-node maintenance end`.
+    # Written by `mesh-node node maintenance begin`, removed by `mesh-node node maintenance end`.
     [Unit]
     ConditionPathExists=!\(InstalledNode.maintenanceFile)
 

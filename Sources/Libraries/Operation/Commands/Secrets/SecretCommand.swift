@@ -6,7 +6,7 @@ extension Command {
   private static let secretOptions: [String] = ["namespace", "replace", "dry-run", "wait", "timeout"]
 
   static let secret = Command(
-    "secret", .security, scope: .cluster, traits: [.refusesOptionsOfOtherSubcommands], operands: "SUBCOMMAND",
+    "secret", .security, scope: .cluster, operands: "SUBCOMMAND",
     summary: "create a Secret from files or literal values",
     discussion:
       "List Secrets with mesh-node get secrets, and remove one with mesh-node delete secret NAME. Values are never printed.",

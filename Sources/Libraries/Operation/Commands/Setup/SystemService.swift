@@ -77,7 +77,7 @@ struct SystemService {
     var restored: [String]?
     do {
       if !file.hasJoined, !fileExists(file.joinSecretPath) {
-        try ChildProcess.output(of: ["/proc/self/exe", "init", "--config", path], user: user)
+        try ChildProcess.output(of: ["/proc/self/exe", "cluster", "init", "--config", path], user: user)
       }
       restored = try source.map { source in
         try file.asOwner { try source.restore(into: file) }

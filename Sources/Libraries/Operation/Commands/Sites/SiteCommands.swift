@@ -3,7 +3,7 @@ import Primitives
 
 extension Command {
   static let site = Command(
-    "site", .traffic, scope: .cluster, traits: [.refusesOptionsOfOtherSubcommands], operands: "SUBCOMMAND",
+    "site", .traffic, scope: .cluster, operands: "SUBCOMMAND",
     summary: "connect this cluster to another cluster or to a guest",
     discussion: """
       A site can call only those services of another site that have a ServiceExport. It calls them as

@@ -3,7 +3,7 @@ import MeshObjects
 /// `kubernetesAPI` of the cluster file.
 public struct KubernetesSettings: Sendable, Hashable {
   public enum Listening: String, CaseIterable, Sendable {
-    /// The API listens on loopback, once `mesh-node kubeconfig` has first been run.
+    /// The API listens on loopback, once `mesh-node cluster kubeconfig` has first been run.
     case onRequest = "on-request"
     /// The API always listens on the node's addresses.
     case node

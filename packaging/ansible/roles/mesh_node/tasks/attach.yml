@@ -17,7 +17,7 @@
       register: mesh_node_written
 
     - name: Wait until the workloads of this node are healthy
-      ansible.builtin.command: mesh-node workloads --all-namespaces -o json
+      ansible.builtin.command: mesh-node workload list --all-namespaces -o json
       register: mesh_node_workloads
       until: >-
         mesh_node_workloads.rc == 0 and mesh_node_workloads.stdout | from_json | selectattr('node', 'equalto', mesh_node_own.node)

@@ -187,7 +187,8 @@ struct ContainerPlan {
       isStopping: isStopping, otherPorts: otherPorts, awaitsSuccessor: otherPorts != .guarded)
   }
 
-  /// How undeclared ports are handled. Earlier versions protected them in Compose projects unless a label listed the ports.
+  /// How undeclared ports are handled. An attachment stored without `guardsAllPorts` protects them only in a Compose
+  /// project, and only if no label lists the ports.
   private func otherPorts(of container: EngineContainer) -> OtherPorts? {
     guard guardsAllPorts || (isOfProject && container.labels[ComposeLabel.ports] == nil) else { return nil }
     let hasName = if case .alike(let request) = workloads { request.port != 0 } else { !ComposeProject.isOneOff(container) }

@@ -30,9 +30,9 @@ struct ContainerRuntime {
   private static func script(_ program: String) -> String {
     """
     #!/bin/sh
-    # Written by `mesh-node container-runtime install`. Containers with the runtime "mesh" cannot start without this file.
+    # Written by `mesh-node workload container-runtime install`. Containers with the runtime "mesh" cannot start without this file.
     program=\(program)
-    hold() { [ ! -x "$program" ] || timeout \(ContainerHold.secondsMax) "$program" container-runtime hold "${log%/*}" "$@" </dev/null >/dev/null 2>&1; }
+    hold() { [ ! -x "$program" ] || timeout \(ContainerHold.secondsMax) "$program" workload container-runtime hold "${log%/*}" "$@" </dev/null >/dev/null 2>&1; }
     log= third= second= last=
     for word; do
       [ "$last" != --log ] || log=$word

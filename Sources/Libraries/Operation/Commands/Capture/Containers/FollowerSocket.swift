@@ -11,7 +11,7 @@ final class FollowerSocket {
   /// From the follower to the `attach --pid` of a container. After an upgrade, either may be of an earlier version than the other.
   struct Order: Codable, Equatable {
     var isOfProject: Bool
-    /// The flag that versions before 0.4.0 use to mean that all ports are protected.
+    /// Means that all ports are protected, to a process that outlived upgrades and does not know `otherPorts`.
     var discoversPorts: Bool
     var notReady: String?
     var isStopping: Bool

@@ -14,7 +14,7 @@ enum PodmanHook {
   private static func text(_ program: String) -> String {
     let script =
       "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin; export PATH; "
-      + "timeout \(ContainerHold.secondsMax) \(program) container-runtime hold - >/dev/null 2>&1; exit 0"
+      + "timeout \(ContainerHold.secondsMax) \(program) workload container-runtime hold - >/dev/null 2>&1; exit 0"
     return """
       {
         "version": "1.0.0",
