@@ -8,8 +8,6 @@ public enum CallLimits {
   public static let depthMax = 32
   /// Values in one message; each takes 24 bytes while it is decoded.
   public static let valuesMax = 524_288
-  /// The most `Data` bytes per message that an older peer gets in 0.4.0's encoding, in which each byte counts against `valuesMax`.
-  static let dataAsValuesMax = 500_000
   /// The most distinct map keys in one message.
   public static let keysMax = 65_536
   /// Bytes of one key.

@@ -116,7 +116,7 @@ enum TypedErrorReply {
     guard let value = error as? any Codable, let name = wireName(of: type(of: error), among: listed) else { return nil }
     let writer = ValueWriter(prefix: [ReplyStatus.typedError.rawValue])
     guard (try? writer.append(name)) != nil, (try? writer.append(value)) != nil else { return nil }
-    return writer.bytes(readsData: RemoteCall.callerReadsData)
+    return writer.bytes
   }
 
   private static func wireName(of type: any Any.Type, among listed: [any (Error & Codable).Type]?) -> String? {

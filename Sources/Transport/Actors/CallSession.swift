@@ -7,8 +7,6 @@ final class CallSession: Sendable {
   static let spareRoute = UInt32(CallLimits.routesMax)
 
   let peer: LinkPeer
-  /// False until a frame has arrived, since a call may be made before its link is up.
-  let peerReadsData = Atomic<Bool>(false)
   private let spareRouteLock = Mutex(())
   private let carrier: any FrameCarrier
   private let counters: CallCounters
@@ -65,8 +63,7 @@ final class CallSession: Sendable {
       CallHead.fill(
         &$0, remainingMilliseconds: Self.milliseconds(until: deadline), route: number, arguments: invocation.arguments)
     }
-    let body = invocation.writer.bytes(readsData: peerReadsData.load(ordering: .relaxed))
-    let request = Frame(kind: .request, lane: .calls, id: call, body: body)
+    let request = Frame(kind: .request, lane: .calls, id: call, body: invocation.writer.bytes)
     let result = number == Self.spareRoute ? send(request, declaring: route) : carrier.send(request, on: peer.link)
     guard let failure = CallFailure(sending: result, to: peer.node) else { return }
     // Fail the call, unless the closing of the link has already done so.

@@ -111,7 +111,7 @@ public struct MeshResultHandler: DistributedTargetInvocationResultHandler {
     let writer = ValueWriter(prefix: [ReplyStatus.value.rawValue])
     do {
       try writer.append(value)
-      return writer.bytes(readsData: RemoteCall.callerReadsData)
+      return writer.bytes
     } catch {
       return MeshError(.internal, "the result cannot be encoded: \(ValueError.text(error))").replyBody
     }

@@ -20,7 +20,7 @@ final class Loopback: FrameCarrier {
 
   func send(_ frame: Frame, on link: LinkID) -> SendResult {
     guard frame.body.count <= frame.kind.bodyBytesMax else { return .tooLong }
-    let peer = LinkPeer(node: localNode, link: link == Self.calling ? Self.serving : Self.calling, readsData: true)
+    let peer = LinkPeer(node: localNode, link: link == Self.calling ? Self.serving : Self.calling)
     handler.withLock { $0 }?(peer, frame)
     return .queued
   }

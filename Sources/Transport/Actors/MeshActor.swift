@@ -88,7 +88,7 @@ public protocol MeshActor: DistributedActor where ActorSystem == SocketActorSyst
   /// The well-known name under which the first actor of this type is found on its node. `makeActor` names others.
   static var name: String { get }
   static var targets: [MeshTarget] { get }
-  /// The functions that have another name on the wire than in `targets`, because nodes of an earlier version know them by it.
+  /// The functions that have another name on the wire than in `targets`, so that renaming one does not break its callers.
   static var wireNames: [String: String] { get }
   /// The error types besides `MeshError` that are sent to remote callers intact. Others might leak sensitive data.
   static var errorTypes: [any (Error & Codable).Type] { get }

@@ -52,8 +52,6 @@ public enum RemoteCall {
   /// The node whose call is being served, together with its link.
   public static var peer: LinkPeer? { inbound.flatMap { Loopback.carries($0.peer.link) ? nil : $0.peer } }
 
-  static var callerReadsData: Bool { inbound?.peer.readsData == true }
-
   /// When the caller stops waiting for the call being served; nil for calls from this process.
   public static var deadline: ContinuousClock.Instant? { inbound?.deadline }
 

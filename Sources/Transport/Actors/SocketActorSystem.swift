@@ -295,7 +295,6 @@ public final class SocketActorSystem: DistributedActorSystem {
       }
       return
     }
-    session.peerReadsData.store(peer.readsData, ordering: .relaxed)
     switch frame.kind {
     case .request: receive(request: frame, from: peer, on: session)
     case .reply: session.reply(frame.id, body: frame.body)

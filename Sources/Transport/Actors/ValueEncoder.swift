@@ -8,9 +8,6 @@ final class ValueWriter {
   /// The containers that are open, outermost first. Writing to one closes all inside it.
   private var open: [Open] = []
   private var serial: UInt64 = 0
-  private var dataBytes = 0
-  /// The values of `Data` that an older peer needs in its own form, each as the offsets of its tag and of its bytes.
-  private var data: [(tag: Int, content: Range<Int>)] = []
 
   private struct Open {
     var serial: UInt64
@@ -25,28 +22,7 @@ final class ValueWriter {
 
   init(prefix: consuming [UInt8] = []) { writer = ByteWriter(appendingTo: prefix) }
 
-  var bytes: [UInt8] { bytes(readsData: false) }
-
-  /// - Parameter readsData: whether the peer takes bytes for `Data`. 0.4.0 knows it only as an array of numbers.
-  func bytes(readsData: @autoclosure () -> Bool) -> [UInt8] {
-    guard !data.isEmpty, !readsData() else { return writer.bytes }
-    let written = writer.bytes
-    var result: [UInt8] = []
-    var copied = 0
-    for (tag, content) in data {
-      result += written[copied..<tag]
-      result.append(ValueTag.array)
-      for byte in written[content] {
-        // From 128 on, a number is a tag and a varint of two bytes.
-        if byte < 128 { result.append(ValueTag.smallNumber | byte) } else { result += [ValueTag.unsigned, byte, 1] }
-      }
-      result.append(ValueTag.end)
-      copied = content.upperBound
-    }
-    result += written[copied...]
-    // If the arrays of numbers make the message too large, send the bytes instead: a peer of 0.5.0 can read them.
-    return result.count <= CallLimits.bodyBytesMax ? result : written
-  }
+  var bytes: [UInt8] { writer.bytes }
 
   /// Changes the written bytes without copying them.
   func edit(_ change: (inout [UInt8]) -> Void) {
@@ -128,11 +104,7 @@ final class ValueWriter {
     } else if Self.isScalar(T.self) {
       try writeScalar(value)
     } else if T.self == Data.self, let value = value as? Data {
-      let tag = writer.bytes.count
       try write([UInt8](value))
-      dataBytes += value.count
-      let end = writer.bytes.count
-      if dataBytes <= CallLimits.dataAsValuesMax { data.append((tag, (end - value.count)..<end)) }
     } else {
       try writeComposite(value)
     }

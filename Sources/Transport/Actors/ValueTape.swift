@@ -149,7 +149,7 @@ final class ValueTape {
     return Array(content(of: node))
   }
 
-  /// Reads `Data` in the form of 0.4.0.
+  /// Reads `Data` as an array of numbers, which 0.6.0 sends until the first frame of a link has reached it.
   func smallNumbers(_ index: Int) throws -> [UInt8] {
     try nodes[(index + 1)..<Int(nodes[index].end)].map { node in
       guard node.kind == .unsigned, node.payload <= 255 else { throw ValueError.mismatch(expected: "bytes") }

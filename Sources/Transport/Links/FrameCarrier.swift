@@ -15,19 +15,12 @@ public struct LinkPeer: Hashable, Sendable {
   public let trust: LinkTrust?
   /// The address of the link's remote end; known only for a link on which a frame has arrived.
   public let host: IPAddress?
-  /// Whether the peer takes bytes for Foundation's `Data`; known only for a link on which a frame has arrived.
-  private(set) var readsData: Bool = false
 
   public init(node: NodeName, link: LinkID, trust: LinkTrust? = nil, host: IPAddress? = nil) {
     self.node = node
     self.link = link
     self.trust = trust
     self.host = host
-  }
-
-  init(node: NodeName, link: LinkID, trust: LinkTrust? = nil, host: IPAddress? = nil, readsData: Bool) {
-    self.init(node: node, link: link, trust: trust, host: host)
-    self.readsData = readsData
   }
 
   public static func == (a: LinkPeer, b: LinkPeer) -> Bool { a.node == b.node && a.link == b.link }

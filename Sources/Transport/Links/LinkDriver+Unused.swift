@@ -4,8 +4,7 @@ import Primitives
 /// Closes the links that neither side needs or uses.
 ///
 /// The side that dialled offers to close the link with an `unused` frame, and the other side agrees with a second one. Both
-/// sides then retire the link as they would a replaced link, so that no frame in flight is lost. A node of an earlier version
-/// ignores the offer, and the link stays open.
+/// sides then retire the link as they would a replaced link, so that no frame in flight is lost.
 extension LinkDriver {
   private static let offer: UInt64 = 0
   private static let agreement: UInt64 = 1

@@ -282,9 +282,7 @@ final class LinkDriver: LinkOwner {
         return
       }
       guard let handler = shared.handlers.withLock({ $0.frames[frame.kind] }) else { return }
-      let readsData: Bool = link.peer?.version == ProtocolRange.libraryLinks.max
-      handler(
-        LinkPeer(node: node, link: outbox.id, trust: link.peer?.trust, host: link.address.ip, readsData: readsData), frame)
+      handler(LinkPeer(node: node, link: outbox.id, trust: link.peer?.trust, host: link.address.ip), frame)
     }
     endIfDone(link)
   }

@@ -51,8 +51,6 @@ public enum LinkRejection: UInt8, CaseIterable, Sendable, Error {
   case joinSecretMissing = 7
   case selfConnection = 8
   case nameInUse = 9
-  /// Sent by version 0.3, in which the later incarnation wins. Remove when support for 0.3 ends.
-  case staleIncarnation = 10
   /// The cluster declined the node: it was removed, or its name is registered with another CA.
   case declined = 11
   case overloaded = 12
@@ -65,8 +63,7 @@ public enum LinkRejection: UInt8, CaseIterable, Sendable, Error {
 
   /// Whether the rejection means that the refused node is not a cluster member.
   public var deniesMembership: Bool {
-    [.joinSecretMismatch, .joinSecretMissing, .nameInUse, .staleIncarnation, .declined, .tokenRefused, .formerVoter].contains(
-      self)
+    [.joinSecretMismatch, .joinSecretMissing, .nameInUse, .declined, .tokenRefused, .formerVoter].contains(self)
   }
 }
 

@@ -334,7 +334,7 @@ struct LinkHandshake {
     if provesSecret { reasons.append(.joinSecret) }
     if let token = hello.token, case .success? = tokenKey { reasons.append(.token(token.id)) }
     if let version = laterTrustVersion(hello) { reasons.append(.laterMember(trustVersion: version)) }
-    // The peer's Welcome must prove this node's token. The peer's own token means nothing: older members keep presenting theirs.
+    // The peer's Welcome must prove this node's token. The peer's own token means nothing: a member may still present one.
     if local.token != nil { reasons.append(.ownToken) }
     switch channel.identity {
     case .success(let identity): return (identity, reasons)

@@ -4,7 +4,7 @@ extension ProtocolRange {
   /// The versions of the link protocol that this program speaks.
   public static let links = ProtocolRange(1...1)
   /// Those of an `ActorNode`. Version 2 says that the node takes bytes for Foundation's `Data`, which the mesh never sends.
-  static let libraryLinks = ProtocolRange(1...2)
+  static let libraryLinks = ProtocolRange(2...2)
 }
 
 /// The first message of each side on a link (docs/internals/wire.md).
@@ -23,11 +23,11 @@ struct LinkHello: Hashable, Sendable {
   var proof: [UInt8]
   /// The proof that the sender holds a join token, if it has one.
   var token: TokenProof?
-  /// The sender's wall clock in seconds since 1970; nil from versions that do not say it.
+  /// The sender's wall clock in seconds since 1970; nil if it has sent zero.
   var wallSeconds: UInt64?
   /// Tells the sender's cluster from others of the same name; nil while the sender does not know it.
   var clusterID: ClusterID?
-  /// The sender's proof of membership; nil from older versions.
+  /// The sender's proof of membership; nil if it has no `MemberKeys`.
   var member: MemberProof?
 
   struct TokenProof: Hashable, Sendable {
@@ -79,13 +79,11 @@ struct LinkHello: Hashable, Sendable {
     }
     proof = Array(try reader.lengthPrefixed(max: Self.proofBytes))
     guard proof.isEmpty || proof.count == Self.proofBytes else { throw .malformed }
-    guard !reader.isAtEnd else { return }
     if try reader.bool() {
       token = TokenProof(id: try reader.uint64(), proof: Array(try reader.bytes(count: Self.proofBytes)))
     }
     let seconds = try reader.uint64()
     wallSeconds = seconds == 0 ? nil : seconds
-    guard !reader.isAtEnd else { return }
     let id = try reader.lengthPrefixed(max: ClusterID.byteCount)
     clusterID = ClusterID(bytes: id)
     guard id.isEmpty || clusterID != nil else { throw .malformed }

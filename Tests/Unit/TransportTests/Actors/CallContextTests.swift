@@ -199,18 +199,19 @@ import Testing
     #expect(try await RemoteCall.with(timeout: .seconds(200)) { try await shop.timeForLaterCall() } == CallLimits.timeoutMax)
   }
 
-  @Test func `an older peer gets data as an array of numbers`() async throws {
-    let data = Data((0...255).map { UInt8($0) })
-    #expect(try await shop.size(data) == 256)
-    let numbers = ValueWriter()
-    try numbers.append(data.map(Int.init))
-    #expect(Array(try #require(near.sent.last).body.suffix(numbers.bytes.count)) == numbers.bytes)
+  @Test func `data travels as bytes from the first call on`() async throws {
+    let bytes = (0...255).map { UInt8($0) }
+    #expect(try await shop.size(Data(bytes)) == 256)
+    let expected = ValueWriter()
+    try expected.append(bytes)
+    #expect(Array(try #require(near.sent.last).body.suffix(expected.bytes.count)) == expected.bytes)
   }
 
-  @Test func `data that fits only as bytes travels so to any peer`() throws {
-    let writer = ValueWriter()
-    try writer.append([Data](repeating: Data(repeating: 200, count: 62_500), count: 56))
-    #expect(writer.bytes(readsData: false).count <= CallLimits.bodyBytesMax)
+  @Test func `data is also read from an array of numbers`() throws {
+    let numbers = ValueWriter()
+    try numbers.append(Array(0...255))
+    let data = try ValueTape(numbers.bytes, from: 0, count: 1).decode(Data.self, at: 0)
+    #expect(data == Data((0...255).map { UInt8($0) }))
   }
 
   @Test func `the refusal of superEncoder names it`() async throws {

@@ -243,9 +243,7 @@ private func refusal(_ effects: [LinkHandshake.Effect]) -> LinkHandshake.Refusal
   func damaged(_ seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     let good = try Sides(caller: .init(), host: .init(name: "host")).caller.hello.body
-    // Older versions' Hellos end before the token's mark and the clock, or before the cluster's identity; they are whole.
-    let older = [good.count - 10, good.count - 1]
-    for count in 0..<good.count where count % 20 == Int(seed) && !older.contains(count) {
+    for count in 0..<good.count where count % 20 == Int(seed) {
       var sides = try Sides(caller: .init(), host: .init(name: "host"))
       let frame = Frame(kind: .hello, lane: .urgent, body: Array(good.prefix(count)))
       #expect(refusal(sides.judge(frame))?.code == .malformedHello)
