@@ -33,7 +33,7 @@ extension LifecycleWatch {
   public func watchTermination<Watched: DistributedActor>(of actor: Watched) throws(MeshError) -> Watched
   where Watched.ID == MeshActorID {
     let watched = actor.id
-    try actorSystem.watch(watched, for: .actor(ActorKey(id))) { [weak self] termination in
+    try actorSystem.watch(watched, for: .actor(id)) { [weak self] termination in
       guard let self else { return }
       // The task that has released the actor may serve a call, whose context must stay with it.
       Task.detached { await self.whenLocal { await $0.terminated(watched, because: termination) } }
@@ -43,7 +43,7 @@ extension LifecycleWatch {
 
   /// Cancels the watch. `terminated` is not called for it, unless the notification is already in flight.
   public func unwatchTermination<Watched: DistributedActor>(of actor: Watched) where Watched.ID == MeshActorID {
-    actorSystem.unwatch(actor.id, for: .actor(ActorKey(id)))
+    actorSystem.unwatch(actor.id, for: .actor(id))
   }
 }
 
@@ -55,6 +55,6 @@ public struct ActorWatch: Hashable, Sendable {
 
 /// The receiver of a termination notice.
 enum Watcher: Hashable, Sendable {
-  case actor(ActorKey)
+  case actor(MeshActorID)
   case closure(UInt64)
 }

@@ -34,32 +34,19 @@ public struct MeshActorID: Hashable, Sendable, Codable, CustomStringConvertible 
     wasReceived = decoder.userInfo[.actorSystemKey] != nil
   }
 
-  /// Two lives of one name differ. An ID without a life equals each of them, because released programs compare a found reference
-  /// with a passed one, also after a restart.
-  public static func == (a: MeshActorID, b: MeshActorID) -> Bool {
-    let mayBeOneLife = a.life == nil || b.life == nil || a.life == b.life
-    return a.node == b.node && a.name == b.name && mayBeOneLife
+  /// An ID without a life equals none that has one, since equality with every life of a name would not be transitive.
+  public static func == (a: MeshActorID, b: MeshActorID) -> Bool { a.node == b.node && a.name == b.name && a.life == b.life }
+
+  /// Whether both IDs can reach one actor.
+  func overlaps(_ other: MeshActorID) -> Bool {
+    node == other.node && name == other.name && (life == nil || other.life == nil || life == other.life)
   }
 
   public func hash(into hasher: inout Hasher) {
     hasher.combine(node)
     hasher.combine(name)
+    hasher.combine(life)
   }
 
   public var description: String { "\(name)@\(node)" }
-}
-
-/// An ID as a key of the library's own tables, which must not merge an ID without a life with the lives of its name.
-struct ActorKey: Hashable, Sendable {
-  let node: NodeName
-  let name: String
-  let life: UInt64?
-
-  init(_ id: MeshActorID) {
-    node = id.node
-    name = id.name
-    life = id.life
-  }
-
-  var id: MeshActorID { MeshActorID(node: node, name: name, life: life) }
 }

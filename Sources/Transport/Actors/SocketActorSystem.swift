@@ -114,7 +114,7 @@ public final class SocketActorSystem: DistributedActorSystem {
   public func resignID(_ id: MeshActorID) {
     guard let life = id.life else { return }
     actors.remove(id)
-    watches.forget(.actor(ActorKey(id)))
+    watches.forget(.actor(id))
     watches.ended(life: life)
   }
 
@@ -145,10 +145,10 @@ public final class SocketActorSystem: DistributedActorSystem {
   public func unwatch(_ watch: ActorWatch) { unwatch(watch.actor, for: .closure(watch.number)) }
 
   func watch(_ actor: MeshActorID, for watcher: Watcher, told: @escaping WatchTable.Told) throws(MeshError) {
-    do { try watches.watch(ActorKey(actor), for: watcher, told: told) } catch { throw error.ofOwnCall }
+    do { try watches.watch(actor, for: watcher, told: told) } catch { throw error.ofOwnCall }
   }
 
-  func unwatch(_ actor: MeshActorID, for watcher: Watcher) { watches.unwatch(ActorKey(actor), for: watcher) }
+  func unwatch(_ actor: MeshActorID, for watcher: Watcher) { watches.unwatch(actor, for: watcher) }
 
   /// Sets the nodes that are dead or have left. Watchers of their actors are notified, and pending calls to them fail now instead
   /// of when the link times out.

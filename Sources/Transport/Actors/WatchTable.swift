@@ -31,10 +31,10 @@ final class WatchTable: Sendable {
   }
 
   private struct State {
-    var watched: [ActorKey: Watched] = [:]
-    var numbers: [UInt64: ActorKey] = [:]
-    var byNode: [NodeName: Set<ActorKey>] = [:]
-    var byWatcher: [Watcher: Set<ActorKey>] = [:]
+    var watched: [MeshActorID: Watched] = [:]
+    var numbers: [UInt64: MeshActorID] = [:]
+    var byNode: [NodeName: Set<MeshActorID>] = [:]
+    var byWatcher: [Watcher: Set<MeshActorID>] = [:]
     var nextNumber: UInt64 = 1
     var watchers = 0
 
@@ -43,7 +43,7 @@ final class WatchTable: Sendable {
     /// The peers' watches of each local life.
     var servedOf: [UInt64: Set<Served>] = [:]
     /// The IDs by which each local life is watched from here.
-    var localOf: [UInt64: Set<ActorKey>] = [:]
+    var localOf: [UInt64: Set<MeshActorID>] = [:]
     var servedCount = 0
     /// Frames that met a full send queue and must be retried.
     var unsent: [NodeName: [(peer: LinkPeer, frame: Frame)]] = [:]
@@ -64,13 +64,13 @@ final class WatchTable: Sendable {
 
   // MARK: Watching
 
-  func watch(_ actor: ActorKey, for watcher: Watcher, told: @escaping Told) throws(MeshError) {
+  func watch(_ actor: MeshActorID, for watcher: Watcher, told: @escaping Told) throws(MeshError) {
     let result = state.withLock { state in Result { () throws(MeshError) in try add(actor, watcher, told, &state) } }
     if let gone = try result.get() { told(gone) }
   }
 
   /// Returns why the actor is gone already, if it is.
-  private func add(_ actor: ActorKey, _ watcher: Watcher, _ told: @escaping Told, _ state: inout State) throws(MeshError)
+  private func add(_ actor: MeshActorID, _ watcher: Watcher, _ told: @escaping Told, _ state: inout State) throws(MeshError)
     -> Termination?
   {
     guard state.watched[actor]?.watchers[watcher] == nil else { return nil }
@@ -99,11 +99,11 @@ final class WatchTable: Sendable {
     return nil
   }
 
-  func unwatch(_ actor: ActorKey, for watcher: Watcher) {
+  func unwatch(_ actor: MeshActorID, for watcher: Watcher) {
     let callbacks = state.withLock { state -> [Told] in
-      let own: Set<ActorKey> = state.byWatcher[watcher] ?? []
+      let own: Set<MeshActorID> = state.byWatcher[watcher] ?? []
       // An actor may have been watched by a found reference and be given up by a passed one, or the reverse.
-      let keys: [ActorKey] = own.contains(actor) ? [actor] : own.filter { $0.id == actor.id }
+      let keys: [MeshActorID] = own.contains(actor) ? [actor] : own.filter { $0.overlaps(actor) }
       return keys.compactMap { forget(watcher, $0, &state) }
     }
     withExtendedLifetime(callbacks) {}
@@ -115,7 +115,7 @@ final class WatchTable: Sendable {
     withExtendedLifetime(callbacks) {}
   }
 
-  private func forget(_ watcher: Watcher, _ actor: ActorKey, _ state: inout State) -> Told? {
+  private func forget(_ watcher: Watcher, _ actor: MeshActorID, _ state: inout State) -> Told? {
     guard let told = state.watched[actor]?.watchers.removeValue(forKey: watcher) else { return nil }
     state.watchers -= 1
     Self.remove(actor, from: &state.byWatcher, at: watcher)
@@ -126,13 +126,13 @@ final class WatchTable: Sendable {
     return told
   }
 
-  private static func remove<Key: Hashable>(_ actor: ActorKey, from index: inout [Key: Set<ActorKey>], at key: Key) {
+  private static func remove<Key: Hashable>(_ actor: MeshActorID, from index: inout [Key: Set<MeshActorID>], at key: Key) {
     index[key]?.remove(actor)
     if index[key]?.isEmpty == true { index[key] = nil }
   }
 
   /// Removes a watched actor with its watchers; the caller tells them, outside of the lock.
-  private func drop(_ actor: ActorKey, _ state: inout State) -> [Told] {
+  private func drop(_ actor: MeshActorID, _ state: inout State) -> [Told] {
     guard let watched = state.watched.removeValue(forKey: actor) else { return [] }
     if watched.number != 0 { state.numbers[watched.number] = nil }
     Self.remove(actor, from: &state.byNode, at: actor.node)
@@ -143,7 +143,7 @@ final class WatchTable: Sendable {
   }
 
   /// Sends the watch on the current link, or schedules a retry.
-  private func send(_ actor: ActorKey, _ state: inout State) {
+  private func send(_ actor: MeshActorID, _ state: inout State) {
     guard var watched = state.watched[actor] else { return }
     if watched.number != 0 { state.numbers[watched.number] = nil }
     watched.number = state.nextNumber

@@ -136,11 +136,21 @@ import Testing
     #expect(await reasons.first { _ in true } == .absent)
   }
 
-  @Test func `a reference by name follows the name, and equals a passed one`() async throws {
+  @Test func `a reference by name follows the name, and equals only another one by name`() async throws {
     let byName = try Cart.on(local.id.node, using: client)
-    let (_, next) = try await twoCarts()
+    let (ended, next) = try await twoCarts()
     #expect(try await byName.owner() == "second")
-    #expect(Set([byName]).contains(next))
+    #expect(byName != next && byName != ended)
+    #expect(Set([byName, ended, next, try Cart.on(local.id.node, using: client)]).count == 3)
+  }
+
+  @Test func `a watch by name is cancelled through a passed reference`() async throws {
+    let cart = try await shop.logIn("first")
+    let byName = try Cart.on(local.id.node, using: client)
+    try client.watch(byName.id, for: .closure(1)) { _ in }
+    #expect(client.statistics.watchesMade == 1)
+    client.unwatch(cart.id, for: .closure(1))
+    #expect(client.statistics.watchesMade == 0)
   }
 
   @Test func `an ended actor decodes on its own node to a reference whose calls fail`() async throws {
