@@ -96,9 +96,7 @@ extension NodeParts {
     let receivers = ReceiverLog(log)
     options.receiverChanged = { receivers.note($0, isFailing: $1) }
     options.filterLog = { [log] line, isWarning in if isWarning { log.warning(line) } else { log.info(line) } }
-    let audited = file.auditLog?.replacing("{node}", with: node.name.string)
-    let reserved = [file.path, file.joinSecretPath, self.options.logFile, audited].compactMap(\.self) + file.config
-    let logs = RequestLogs(in: directory, log, reserved: reserved)
+    let logs = RequestLogs(in: directory, log)
     options.openLog = { logs.sink($0) }
     return SnapshotPublisher.Layout(settings: settings, meshPort: file.ports.mesh, options: options) { wanted, options in
       logs.options(for: wanted, over: options)

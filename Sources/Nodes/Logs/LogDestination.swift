@@ -123,7 +123,7 @@ final class LogDestination: Sendable {
   }
 
   /// Describes the file at the path if it is not a log; nil for a log, or no file.
-  static func other(at path: String) -> String? {
+  private static func other(at path: String) -> String? {
     var status = stat()
     guard stat(path, &status) == 0 else { return nil }
     switch status.st_mode & S_IFMT {

@@ -15,16 +15,12 @@ final class RequestLogs: Sendable {
   /// Errors that are logged already: a failed log is tried again and again.
   private let told = Mutex<Set<String>>([])
   private let directory: String
-  private let links: AccessLogLinks
   private let log: NodeLog
 
   /// The configuration chooses only file names, not paths. The files get their own folder, so they cannot clash with the node's.
-  ///
-  /// - Parameter reserved: the paths that the operator has chosen for other files. No link to a log gets one of their names.
-  init(in dataDirectory: String, _ log: NodeLog, reserved: [String] = [], filesMax: Int = LogLimits.requestLogsMax) {
+  init(in dataDirectory: String, _ log: NodeLog, filesMax: Int = LogLimits.requestLogsMax) {
     self.filesMax = filesMax
-    directory = "\(dataDirectory)/\(AccessLogLinks.folder)"
-    links = AccessLogLinks(dataDirectory: dataDirectory, reserved: reserved)
+    directory = "\(dataDirectory)/access-logs"
     self.log = log
   }
 
@@ -72,7 +68,6 @@ final class RequestLogs: Sendable {
       try createDirectories(directory)
       let descriptor = try LogDestination.open("\(directory)/\(name)", isOwn: true, awaitsReader: true)
       log.info("requests are logged to \(directory)/\(name)")
-      if let problem = links.link(name) { log.warning(problem) }
       return descriptor
     } catch {
       warn("\(error)")

@@ -45,30 +45,6 @@ import Testing
       unlink("\(directory)/access-logs/\(name)")
     }
     #expect(logs.sink("/x/..") == nil)
-    #expect(unlink("\(directory)/access.log") == 0)
-    #expect(rmdir("\(directory)/access-logs") == 0 && rmdir(directory) == 0, "nothing else was made")
-  }
-
-  @Test func `an access log is also found where earlier versions wrote it`() throws {
-    let directory = try makeTemporaryDirectory()
-    let kept = ["cluster.json": "{}", "n1.log": "the node's own\n", "key.txt": "-----BEGIN PRIVATE KEY-----\n"]
-    for (name, contents) in kept { try write(contents, to: "\(directory)/\(name)") }
-    try write("earlier\n", to: "\(directory)/edge.log")
-    for round in 1...2 {
-      let logs = RequestLogs(in: directory, try NodeLog(node: "", path: "/dev/null"), reserved: ["a/cluster.json", "n1.log"])
-      for name in kept.keys + ["edge.log", "new.json"] {
-        logs.sink("/var/log/\(name)")?(Array("line\n".utf8))
-        try eventually("the line in \(name)") {
-          text(of: "\(directory)/access-logs/\(name)") == String(repeating: "line\n", count: round)
-        }
-      }
-    }
-    let expected = ["edge.log": "line\nline\n", "new.json": "line\nline\n", "edge.log.old": "earlier\n"]
-    for (name, contents) in kept.merging(expected, uniquingKeysWith: { $1 }) {
-      #expect(text(of: "\(directory)/\(name)") == contents, "\(name)")
-      unlink("\(directory)/\(name)")
-      unlink("\(directory)/access-logs/\(name)")
-    }
     #expect(rmdir("\(directory)/access-logs") == 0 && rmdir(directory) == 0, "nothing else was made")
   }
 

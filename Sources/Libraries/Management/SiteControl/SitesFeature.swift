@@ -33,9 +33,7 @@ package struct SitesFeature: NodeFeature {
   ) {
     let surroundings = SiteController.Surroundings(
       cluster: cluster, snapshots: snapshots, identities: identities, lookUp: lookUp, storage: storage, tell: tell)
-    controller = SiteController(
-      as: border, cluster: access, sites: sites, directory: directory,
-      in: surroundings)
+    controller = SiteController(as: border, cluster: access, sites: sites, in: surroundings)
     let configuration = ConfigurationClient(cluster: cluster, system: system)
     let log = RecordLog(about: "site", cluster: cluster, configuration: configuration, snapshots: snapshots)
     pairing = SitePairing(

@@ -38,8 +38,8 @@ import Testing
 
   @Test(arguments: ObjectKind.allCases) func `every version is read as the same object`(_ kind: ObjectKind) throws {
     let sample = try sample(kind)
-    #expect(sample.apiVersions == kind.traits.servedVersions.map { kind.group.isEmpty ? $0 : "\(kind.group)/\($0)" })
-    for version in sample.apiVersions.prefix(kind.versions.count) {
+    #expect(sample.apiVersions == kind.versions.map { kind.group.isEmpty ? $0 : "\(kind.group)/\($0)" })
+    for version in sample.apiVersions {
       let changeSet = Fixture.changeSet(sample.text(version))
       #expect(!changeSet.hasErrors, "\(changeSet.findings)")
       #expect(changeSet.objects == [try object(kind)] && changeSet.objects.first?.key.kind == kind)
@@ -55,7 +55,7 @@ import Testing
       name.lowercased(), name.uppercased(), ObjectKind.plural(of: name.lowercased()), String(name.dropLast()), name + "e",
       "\(name.dropLast(2))\(name.suffix(1))",
     ]
-    for version in sample.apiVersions.prefix(kind.versions.count) {
+    for version in sample.apiVersions {
       for slip in slips { #expect(hint(version, slip) == "did you mean '\(name)'?", "\(slip)") }
     }
     #expect(hint(kind.group.isEmpty ? "v9" : "\(kind.group)/v9", name).contains(kind.apiVersion))

@@ -21,10 +21,8 @@ public enum SocketLimits {
   static let privateNetworkTimeout: Duration = .milliseconds(500)
   /// How long a message waits for room in systemd's queue, which is not read during a `daemon-reload`.
   static let serviceManagerTimeoutMilliseconds: Int32 = 2_000
-  /// Sockets keep their full names until the names in systemd's store total this many bytes: about 900 sockets.
-  static let storedFullNameBytesMax = 32 << 10
-  /// The limit on the total bytes of names in systemd's store: about 8,500 sockets (1,000 captured workloads use 6,000). A reload
-  /// may store both processes' full names, and Linux allows 128 KiB (`MAX_ARG_STRLEN`).
+  /// The limit on the total bytes of names in systemd's store: about 11,000 sockets (1,000 captured workloads use 6,000). Linux
+  /// allows 128 KiB (`MAX_ARG_STRLEN`), and during a reload the store may also hold the 32 KiB of full names that 0.6.0 uses.
   static let storedNameBytesMax = 92 << 10
   /// The most source ports that a transparent connection tries. Only a host server or the same client can occupy one.
   static let transparentPortAttempts = 64

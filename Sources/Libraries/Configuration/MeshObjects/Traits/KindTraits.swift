@@ -46,8 +46,6 @@ package struct KindTraits: Sendable {
 
   /// API versions accepted, the one that is stored first; the schema is the same in all of them (Istio, general rules).
   let versions: [String]
-  /// Versions that are not in the kind's CRD, but that the Kubernetes API still serves because earlier releases did.
-  let legacyVersions: [String]
   let cost: Cost
   let team: TeamRight
   /// The cluster or node limits that objects of this kind count against, besides storage and the compile budget.
@@ -55,9 +53,6 @@ package struct KindTraits: Sendable {
   package let safeStart: SafeStart
   /// Whether the kind is an access control. Such an object is never just dropped for exceeding the compile budget.
   package let isGuard: Bool
-
-  /// What the Kubernetes API serves, the preferred version first.
-  package var servedVersions: [String] { versions + legacyVersions }
 }
 
 extension KindTraits.SafeStart {

@@ -21,7 +21,7 @@ struct Catalog: Sendable {
   /// objects.
   private static let canaries: Resource = {
     var resource = Resource(ObjectKind.canary.group, ObjectKind.canary.documentKind, .auxiliary)
-    resource.versions = ObjectKind.canary.traits.servedVersions
+    resource.versions = ObjectKind.canary.versions
     resource.hasStatusSubresource = true
     resource.columns = [Column("Status", ".status.phase"), Column("Weight", ".status.canaryWeight"), .age]
     return resource
@@ -50,7 +50,7 @@ struct Catalog: Sendable {
   private static func configuration(_ kind: ObjectKind) -> Resource {
     var resource = Resource(
       kind.group, kind.documentKind, .configuration(kind), isNamespaced: kind.isNamespaced, shortNames: kind.shortNames)
-    resource.versions = kind.traits.servedVersions
+    resource.versions = kind.versions
     if GatewayAPI.Status.groups.contains(kind.group) {
       resource.categories = [kind.group == GatewayAPI.group ? "gateway-api" : "envoy-gateway"]
       resource.hasStatusSubresource = kind != .referenceGrant

@@ -51,7 +51,6 @@ actor SiteController: NodeComponent {
   private let writer: SiteRecordWriter
 
   private var planner: BorderPlanner
-  private var markers: SiteMarkers
   private var entries = BorderEntries()
   private var published: [BorderEntry.Key: BorderEntry] = [:]
   private var savedAt: ContinuousClock.Instant = .now
@@ -69,15 +68,12 @@ actor SiteController: NodeComponent {
   /// The time from a process's start until its predecessor stops accepting connections.
   private static let handoverTime: Duration = .seconds(2)
 
-  init(
-    as settings: BorderSettings?, cluster: any ClusterAccess, sites: LocalSites, directory: String, in node: Surroundings
-  ) {
+  init(as settings: BorderSettings?, cluster: any ClusterAccess, sites: LocalSites, in node: Surroundings) {
     self.settings = settings
     self.cluster = cluster
     self.sites = sites
     self.node = node
     planner = BorderPlanner(cluster.local)
-    markers = SiteMarkers(in: directory)
     writer = SiteRecordWriter(cluster: cluster, written: sites.changes.signal, tell: node.tell)
   }
 
@@ -167,7 +163,6 @@ actor SiteController: NodeComponent {
     guard !isFrozen else { return 0 }
     do {
       let siteSnapshot: SiteSnapshot = sites.current
-      markers.keepOnly(Set(siteSnapshot.joined.map(\.string)))
       try use(planner.plan(as: border, siteSnapshot, cluster.view, holdings, cluster.secrets))
       let count: Int = try await publishEntries(siteSnapshot.ledger)
       trouble = nil
