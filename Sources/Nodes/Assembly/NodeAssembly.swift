@@ -240,7 +240,7 @@ extension NodeParts {
   ) -> SitesFeature {
     SitesFeature(
       served, as: node.border, cluster: cluster, access: access, system: system, snapshots: snapshots, identities: identities,
-      storage: storage, directory: directory, clusterFilePath: file.path, lookUp: { proxy.lookUp($0, $1) },
+      storage: storage, clusterFilePath: file.path, lookUp: { proxy.lookUp($0, $1) },
       tell: { [log] in log.note($0) })
   }
 

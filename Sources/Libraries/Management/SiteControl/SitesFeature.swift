@@ -29,7 +29,7 @@ package struct SitesFeature: NodeFeature {
   package init(
     _ sites: LocalSites, as border: BorderSettings?, cluster: ClusterRuntime, access: ConnectedCluster,
     system: SocketActorSystem, snapshots: SnapshotPublisher, identities: CertificateManager, storage: NodeStorage,
-    directory: String, clusterFilePath: String, lookUp: @escaping HTTPClient.LookUp, tell: @escaping @Sendable (Notice) -> Void
+    clusterFilePath: String, lookUp: @escaping HTTPClient.LookUp, tell: @escaping @Sendable (Notice) -> Void
   ) {
     let surroundings = SiteController.Surroundings(
       cluster: cluster, snapshots: snapshots, identities: identities, lookUp: lookUp, storage: storage, tell: tell)

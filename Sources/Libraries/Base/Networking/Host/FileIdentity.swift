@@ -5,15 +5,11 @@ public struct FileIdentity: Hashable, Sendable {
   private let device: UInt64
   private let inode: UInt64
 
-  public init(_ status: stat) {
-    device = UInt64(status.st_dev)
-    inode = UInt64(status.st_ino)
-  }
-
   /// Follows symbolic links; nil where there is no such file.
   public init?(path: String) {
     var status = stat()
     guard stat(path, &status) == 0 else { return nil }
-    self.init(status)
+    device = UInt64(status.st_dev)
+    inode = UInt64(status.st_ino)
   }
 }
