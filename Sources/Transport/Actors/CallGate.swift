@@ -1,7 +1,7 @@
 /// Authorizes each call from a peer before its arguments are decoded. Runs on the links' thread.
-public typealias CallGate = @Sendable (MeshTarget, LinkPeer) -> CallAdmission
+package typealias CallGate = @Sendable (MeshTarget, LinkPeer) -> CallAdmission
 
-public enum CallAdmission: Sendable {
+package enum CallAdmission: Sendable {
   case refused(MeshError)
   case inSharedMailbox
   /// The call is queued in a small per-caller mailbox, so that it cannot delay calls from other nodes.

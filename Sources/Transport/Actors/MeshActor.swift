@@ -15,12 +15,12 @@ public struct MeshTarget: Sendable {
 
   /// The function with its labels: `submit(_:)`.
   let function: String
-  public let order: Order
+  package let order: Order
   let arguments: [any Any.Type]
   let run: Run
   private let result: (any Any.Type)?
   /// Actor and function: `ConfigActor.submit(_:)`.
-  public let name: String
+  package let name: String
 
   /// Exposes a function: `MeshTarget("add(_:)") { (counter: Counter, n: Int) in try await counter.add(n) }`.
   public init<Act: MeshActor, each Argument: Codable & Sendable, Result: Codable & Sendable>(
@@ -58,7 +58,7 @@ public struct MeshTarget: Sendable {
   }
 
   /// The name with the types that both nodes have to agree on: `Counter.add(_:): (Int) -> Int`.
-  public var signature: String {
+  package var signature: String {
     "\(name): (\(arguments.map { "\($0)" }.joined(separator: ", "))) -> \(result ?? Void.self)"
   }
 
@@ -98,7 +98,7 @@ extension MeshActor {
   /// The actor of this type on a node: the actor itself when it lives here, otherwise a proxy.
   ///
   /// - Throws: `MeshError.unknownActor` when the node is this one and no such actor lives here.
-  public static func on(_ node: NodeName, using system: SocketActorSystem) throws -> Self {
+  package static func on(_ node: NodeName, using system: SocketActorSystem) throws -> Self {
     try resolve(id: MeshActorID(node: node, name: name), using: system)
   }
 

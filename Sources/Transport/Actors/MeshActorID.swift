@@ -17,7 +17,7 @@ public struct MeshActorID: Hashable, Sendable, Codable, CustomStringConvertible 
   private enum CodingKeys: String, CodingKey { case node, name, life }
 
   /// The ID of whichever actor has this name.
-  public init(node: NodeName, name: String) { self.init(node: node, name: name, life: nil) }
+  package init(node: NodeName, name: String) { self.init(node: node, name: name, life: nil) }
 
   init(node: NodeName, name: String, life: UInt64?) {
     self.node = node

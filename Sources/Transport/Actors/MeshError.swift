@@ -56,7 +56,7 @@ public struct MeshError: Error, Hashable, Sendable, Codable, CustomStringConvert
   }
 
   /// The wire form of any error: itself, or `internal` with the type's name.
-  public init(wrapping error: any Error) {
+  package init(wrapping error: any Error) {
     switch error {
     case let error as MeshError: self = error
     case is CancellationError: self.init(.cancelled, "the call was cancelled")

@@ -1,37 +1,37 @@
 import Primitives
 
 /// The trace a call belongs to (W3C Trace Context: trace-id of 16 bytes, parent-id of 8).
-public struct CallTrace: Hashable, Sendable {
-  public var traceHigh: UInt64
-  public var traceLow: UInt64
-  public var span: UInt64
+package struct CallTrace: Hashable, Sendable {
+  package var traceHigh: UInt64
+  package var traceLow: UInt64
+  package var span: UInt64
 
-  public init(traceHigh: UInt64, traceLow: UInt64, span: UInt64) {
+  package init(traceHigh: UInt64, traceLow: UInt64, span: UInt64) {
     self.traceHigh = traceHigh
     self.traceLow = traceLow
     self.span = span
   }
 
   /// A trace that begins here.
-  public static func begun() -> CallTrace {
+  package static func begun() -> CallTrace {
     CallTrace(traceHigh: .random(in: 1...(.max)), traceLow: .random(in: .min ... .max), span: .random(in: 1...(.max)))
   }
 
   /// As W3C writes it: version 00, sampled.
-  public var traceparent: String { "00-\(Self.hex(traceHigh))\(Self.hex(traceLow))-\(Self.hex(span))-01" }
+  package var traceparent: String { "00-\(Self.hex(traceHigh))\(Self.hex(traceLow))-\(Self.hex(span))-01" }
 
   private static func hex(_ number: UInt64) -> String { String(number, radix: 16).rightAligned(to: 16, with: "0") }
 }
 
 /// A call with a trace that was served here.
-public struct TracedCall: Sendable {
-  public let actor: String
-  public let caller: NodeName
-  public let trace: CallTrace
+package struct TracedCall: Sendable {
+  package let actor: String
+  package let caller: NodeName
+  package let trace: CallTrace
   /// The time from the call's arrival to its reply.
-  public let duration: Duration
+  package let duration: Duration
   /// Whether the reply is an error.
-  public let failed: Bool
+  package let failed: Bool
 }
 
 /// The context of a remote call, as task-local values on both sides.
@@ -39,7 +39,7 @@ public enum RemoteCall {
   @TaskLocal static var inbound: Context?
   @TaskLocal static var timeout: Duration?
   /// The trace that calls of this task belong to. At the callee it is the caller's.
-  @TaskLocal public static var trace: CallTrace?
+  @TaskLocal package static var trace: CallTrace?
 
   struct Context: Sendable {
     var peer: LinkPeer
@@ -50,10 +50,10 @@ public enum RemoteCall {
   public static var caller: NodeName? { peer?.node }
 
   /// The node whose call is being served, together with its link.
-  public static var peer: LinkPeer? { inbound.flatMap { Loopback.carries($0.peer.link) ? nil : $0.peer } }
+  package static var peer: LinkPeer? { inbound.flatMap { Loopback.carries($0.peer.link) ? nil : $0.peer } }
 
   /// When the caller stops waiting for the call being served; nil for calls from this process.
-  public static var deadline: ContinuousClock.Instant? { inbound?.deadline }
+  package static var deadline: ContinuousClock.Instant? { inbound?.deadline }
 
   /// Runs `body` with a different timeout for its remote calls.
   nonisolated(nonsending) public static func with<Value>(

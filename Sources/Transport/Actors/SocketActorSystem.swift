@@ -36,7 +36,7 @@ public final class SocketActorSystem: DistributedActorSystem {
   /// Attaches to the carrier, which must not have started.
   ///
   /// - Parameter gate: without one, every peer may call every target. With one, actors without a table take no remote call.
-  public convenience init(carrier: any FrameCarrier, gate: CallGate? = nil) {
+  package convenience init(carrier: any FrameCarrier, gate: CallGate? = nil) {
     self.init(carrier: carrier, gate: gate, pause: { try await Task.sleep(for: $0) })
   }
 
@@ -60,7 +60,7 @@ public final class SocketActorSystem: DistributedActorSystem {
   }
 
   /// Refuses new calls as `unavailable`, cancels those that run and fails those that wait.
-  public func shutDown() {
+  package func shutDown() {
     let sessions = state.withLock { state in
       state.isShutDown = true
       defer { state.sessions = [:] }
@@ -152,7 +152,7 @@ public final class SocketActorSystem: DistributedActorSystem {
 
   /// Sets the nodes that are dead or have left. Watchers of their actors are notified, and pending calls to them fail now instead
   /// of when the link times out.
-  public func update(gone: Set<NodeName>) {
+  package func update(gone: Set<NodeName>) {
     let new = watches.update(gone: gone)
     guard !new.isEmpty else { return }
     let sessions = state.withLock { $0.sessions.values.filter { new.contains($0.peer.node) } }
@@ -395,13 +395,13 @@ public final class SocketActorSystem: DistributedActorSystem {
   // MARK: Numbers
 
   /// Sets a callback for each traced call served here, so that a trace can be followed from node to node.
-  public func onTracedCall(_ report: @escaping @Sendable (TracedCall) -> Void) {
+  package func onTracedCall(_ report: @escaping @Sendable (TracedCall) -> Void) {
     let former = traced.withLock { Swift.exchange(&$0, with: report) }
     withExtendedLifetime(former) {}
   }
 
   /// The well-known names of the types of actor that have lived here, sorted.
-  public var actorNames: [String] { actors.types.map(\.name).sorted() }
+  package var actorNames: [String] { actors.types.map(\.name).sorted() }
 
   /// The remote calls that actors of this node have answered, by type, function and result. Direct calls within the node are not
   /// among them.
@@ -410,7 +410,7 @@ public final class SocketActorSystem: DistributedActorSystem {
   }
 
   /// The counters of the system since it was made.
-  public var statistics: CallStatistics {
+  package var statistics: CallStatistics {
     CallStatistics(
       callsSent: counters.callsSent.load(ordering: .relaxed),
       callsServed: counters.callsServed.load(ordering: .relaxed),
@@ -421,16 +421,16 @@ public final class SocketActorSystem: DistributedActorSystem {
   }
 }
 
-public struct CallStatistics: Hashable, Sendable, Codable {
-  public var callsSent: UInt64
-  public var callsServed: UInt64
+package struct CallStatistics: Hashable, Sendable, Codable {
+  package var callsSent: UInt64
+  package var callsServed: UInt64
   /// Calls answered with an error before they reached an actor.
-  public var callsRefused: UInt64
+  package var callsRefused: UInt64
   /// Replies that no call waited for: late, unknown or twice.
-  public var unexpectedReplies: UInt64
+  package var unexpectedReplies: UInt64
   /// The number of replies dropped because the send queue to the caller was full.
-  public var lostReplies: UInt64
+  package var lostReplies: UInt64
   /// The current watches: those made by this node, and those that peers have on its actors.
-  public var watchesMade: Int
-  public var watchesServed: Int
+  package var watchesMade: Int
+  package var watchesServed: Int
 }

@@ -1,5 +1,5 @@
 /// A priority class on a link. A lower raw value is always served first.
-public enum Lane: UInt8, CaseIterable, Sendable {
+package enum Lane: UInt8, CaseIterable, Sendable {
   /// Raft, membership, leases, keep-alives.
   case urgent = 0
   /// Remote calls and their replies.
@@ -9,7 +9,7 @@ public enum Lane: UInt8, CaseIterable, Sendable {
 }
 
 /// The kind of a frame. The numbers are the wire's (docs/internals/wire.md) and are never used again for something else.
-public enum FrameKind: UInt8, CaseIterable, Sendable {
+package enum FrameKind: UInt8, CaseIterable, Sendable {
   /// The sender's identity; the first frame of each side.
   case hello = 1
   /// The receiver of a Hello accepts its sender.
@@ -59,7 +59,7 @@ public enum FrameKind: UInt8, CaseIterable, Sendable {
   var words: String { self == .catchUp ? "catch-up" : "\(self)" }
 
   /// Bytes of one whole message of this kind, all fragments together.
-  public var bodyBytesMax: Int {
+  package var bodyBytesMax: Int {
     switch self {
     case .hello: LinkLimits.helloBytesMax
     case .welcome: 128
@@ -85,19 +85,19 @@ public enum FrameKind: UInt8, CaseIterable, Sendable {
 ///
 /// `length u32 · kind u8 · lane u8 · id u64`. `length` counts the bytes after the header. The low two bits of the lane byte are
 /// the lane; bit 7 says that the same message continues in the next frame of that lane; other bits are zero.
-public struct FrameHeader: Hashable, Sendable {
-  public static let byteCount = 14
+package struct FrameHeader: Hashable, Sendable {
+  package static let byteCount = 14
   static let continuesBit: UInt8 = 0x80
 
-  public var length: UInt32
+  package var length: UInt32
   /// Unknown kinds are kept so that they can be skipped.
-  public var kind: UInt8
-  public var lane: Lane
-  public var continues: Bool
+  package var kind: UInt8
+  package var lane: Lane
+  package var continues: Bool
   /// A call id, or a number the kind gives a meaning to; zero when it has none.
-  public var id: UInt64
+  package var id: UInt64
 
-  public init(length: UInt32, kind: UInt8, lane: Lane, continues: Bool = false, id: UInt64 = 0) {
+  package init(length: UInt32, kind: UInt8, lane: Lane, continues: Bool = false, id: UInt64 = 0) {
     self.length = length
     self.kind = kind
     self.lane = lane
@@ -114,13 +114,13 @@ public struct FrameHeader: Hashable, Sendable {
 }
 
 /// One whole message, joined from its fragments.
-public struct Frame: Hashable, Sendable {
-  public var kind: FrameKind
-  public var lane: Lane
-  public var id: UInt64
-  public var body: [UInt8]
+package struct Frame: Hashable, Sendable {
+  package var kind: FrameKind
+  package var lane: Lane
+  package var id: UInt64
+  package var body: [UInt8]
 
-  public init(kind: FrameKind, lane: Lane, id: UInt64 = 0, body: [UInt8] = []) {
+  package init(kind: FrameKind, lane: Lane, id: UInt64 = 0, body: [UInt8] = []) {
     self.kind = kind
     self.lane = lane
     self.id = id

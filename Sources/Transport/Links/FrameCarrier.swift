@@ -2,37 +2,37 @@ import Networking
 import Primitives
 
 /// Identifies one link and its frame queue. An id is never reused within a process.
-public struct LinkID: Hashable, Sendable {
-  public let number: UInt64
+package struct LinkID: Hashable, Sendable {
+  package let number: UInt64
   init(_ number: UInt64) { self.number = number }
 }
 
 /// The node at the other end of a link, as its certificate proves it.
-public struct LinkPeer: Hashable, Sendable {
-  public let node: NodeName
-  public let link: LinkID
+package struct LinkPeer: Hashable, Sendable {
+  package let node: NodeName
+  package let link: LinkID
   /// Why the peer is trusted; known only for a link on which a frame has arrived.
-  public let trust: LinkTrust?
+  package let trust: LinkTrust?
   /// The address of the link's remote end; known only for a link on which a frame has arrived.
-  public let host: IPAddress?
+  package let host: IPAddress?
 
-  public init(node: NodeName, link: LinkID, trust: LinkTrust? = nil, host: IPAddress? = nil) {
+  package init(node: NodeName, link: LinkID, trust: LinkTrust? = nil, host: IPAddress? = nil) {
     self.node = node
     self.link = link
     self.trust = trust
     self.host = host
   }
 
-  public static func == (a: LinkPeer, b: LinkPeer) -> Bool { a.node == b.node && a.link == b.link }
+  package static func == (a: LinkPeer, b: LinkPeer) -> Bool { a.node == b.node && a.link == b.link }
 
-  public func hash(into hasher: inout Hasher) { hasher.combine(link) }
+  package func hash(into hasher: inout Hasher) { hasher.combine(link) }
 }
 
 /// Carries frames between nodes: `LinkNetwork`, or a pair in memory.
 ///
 /// Everything given to one link in one lane arrives in order or not at all. `onFrame` and `onLinkClosed` are called on one
 /// thread, must return at once, and have to be set before the carrier starts.
-public protocol FrameCarrier: AnyObject, Sendable {
+package protocol FrameCarrier: AnyObject, Sendable {
   var localNode: NodeName { get }
   /// The current link to `node`: an established one, or a queue that the next link will drain. Nil if no address is known or the
   /// peer limit is reached.

@@ -1,5 +1,5 @@
 /// A framing error in the byte stream, which closes the link.
-public enum FrameError: Error, Hashable, Sendable, CustomStringConvertible {
+package enum FrameError: Error, Hashable, Sendable, CustomStringConvertible {
   /// A frame announces more bytes than a frame may have.
   case frameTooLong(bytes: UInt32)
   /// A message of this kind is longer than the kind allows.
@@ -11,7 +11,7 @@ public enum FrameError: Error, Hashable, Sendable, CustomStringConvertible {
   /// Before the handshake more bytes arrived than a handshake needs.
   case handshakeTooLong
 
-  public var description: String {
+  package var description: String {
     switch self {
     case .frameTooLong(let bytes): "a frame announced \(bytes) bytes; the maximum is \(LinkLimits.fragmentBytesMax)"
     case .messageTooLong(let kind): "a \(kind.words) message exceeded \(kind.bodyBytesMax) bytes"
@@ -25,12 +25,12 @@ public enum FrameError: Error, Hashable, Sendable, CustomStringConvertible {
 /// Turns received bytes, in pieces of any size, into whole messages.
 ///
 /// Nothing is reserved for a length before its bytes are there; kinds this version does not know are skipped.
-public struct FrameDecoder: Sendable {
+package struct FrameDecoder: Sendable {
   private var buffer: [UInt8] = []
   private var start = 0
   private var partial: [Partial?] = [nil, nil, nil]
   /// Frames of unknown kinds that were skipped.
-  public private(set) var skipped: UInt64 = 0
+  package private(set) var skipped: UInt64 = 0
 
   private struct Partial: Sendable {
     var kind: UInt8
@@ -38,12 +38,12 @@ public struct FrameDecoder: Sendable {
     var body: [UInt8]
   }
 
-  public init() {}
+  package init() {}
 
   /// True while a frame or message has begun and not ended, which a deadline must bound.
-  public var isMidMessage: Bool { start < buffer.count || partial.contains { $0 != nil } }
+  package var isMidMessage: Bool { start < buffer.count || partial.contains { $0 != nil } }
 
-  public mutating func append(_ bytes: some Collection<UInt8>) {
+  package mutating func append(_ bytes: some Collection<UInt8>) {
     if start == buffer.count {
       buffer.removeAll(keepingCapacity: buffer.capacity <= LinkLimits.readBatchBytes)
       start = 0
@@ -55,7 +55,7 @@ public struct FrameDecoder: Sendable {
   }
 
   /// The next whole message, or nil until more bytes arrive.
-  public mutating func next() throws(FrameError) -> Frame? {
+  package mutating func next() throws(FrameError) -> Frame? {
     while let header = try header() {
       let bodyStart = start + FrameHeader.byteCount
       let bodyEnd = bodyStart + Int(header.length)

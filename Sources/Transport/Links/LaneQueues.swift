@@ -1,5 +1,5 @@
 /// The outcome of sending a message on a link.
-public enum SendResult: Hashable, Sendable {
+package enum SendResult: Hashable, Sendable {
   /// The frame waits in its lane or was written; delivery is not promised.
   case queued
   /// The lane holds as many messages or bytes as it may.

@@ -2,21 +2,21 @@ import Networking
 import Primitives
 
 /// The credentials of links. Given anew when a certificate, the bundle or the secret changes.
-public struct LinkCredentials: Sendable {
+package struct LinkCredentials: Sendable {
   /// The node's certificate `spiffe://<trust domain>/node/<name>` and its key.
-  public var identity: TLSIdentity
+  package var identity: TLSIdentity
   /// The CAs that this node offers to peers: its own and, during a rotation, the next one.
-  public var authorities: [Certificate]
+  package var authorities: [Certificate]
   /// The authorities that are trusted now; may be empty at first start.
-  public var bundle: TrustBundle
+  package var bundle: TrustBundle
   /// The secret that nodes prove to each other before they trust each other's CA; nil when this node has none.
-  public var joinSecret: [UInt8]?
+  package var joinSecret: [UInt8]?
   /// Alternative interpretations of the join secret file, which peers may have used.
-  public var otherSecrets: [[UInt8]] = []
+  package var otherSecrets: [[UInt8]] = []
   /// This node's join token, used until it and the other members trust each other.
-  public var token: LinkToken?
+  package var token: LinkToken?
 
-  public init(
+  package init(
     identity: TLSIdentity, authorities: [Certificate], bundle: TrustBundle, joinSecret: [UInt8]?, token: LinkToken? = nil
   ) {
     self.token = token

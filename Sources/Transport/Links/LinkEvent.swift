@@ -3,19 +3,19 @@ import Networking
 import Primitives
 
 /// This node as its links present it.
-public struct LocalNode: Hashable, Sendable {
-  public var name: NodeName
+package struct LocalNode: Hashable, Sendable {
+  package var name: NodeName
   /// The cluster's name; a link to a node of another cluster is refused.
-  public var cluster: DNSLabel
+  package var cluster: DNSLabel
   /// Changes with every start of the process.
-  public var incarnation: UInt64
-  public var trustDomain: String
+  package var incarnation: UInt64
+  package var trustDomain: String
   /// Where links are accepted, and the address links are dialled from.
-  public var address: SocketAddress
+  package var address: SocketAddress
   /// The link address in the other address family, on a dual-stack host.
-  public var secondAddress: SocketAddress?
+  package var secondAddress: SocketAddress?
 
-  public init(name: NodeName, cluster: DNSLabel, incarnation: UInt64, trustDomain: String, address: SocketAddress) {
+  package init(name: NodeName, cluster: DNSLabel, incarnation: UInt64, trustDomain: String, address: SocketAddress) {
     self.name = name
     self.cluster = cluster
     self.incarnation = incarnation
@@ -25,7 +25,7 @@ public struct LocalNode: Hashable, Sendable {
 }
 
 /// Why a peer was accepted.
-public enum LinkTrust: Hashable, Sendable {
+package enum LinkTrust: Hashable, Sendable {
   /// The peer's certificate chains to the trust bundle, or it proved that it holds the key of a CA in the bundle.
   case bundle
   /// The peer proved that it knows the join secret, and its certificate chains to the CA that it offered.
@@ -40,7 +40,7 @@ public enum LinkTrust: Hashable, Sendable {
 }
 
 /// Why a handshake was refused. The numbers are the wire's.
-public enum LinkRejection: UInt8, CaseIterable, Sendable, Error {
+package enum LinkRejection: UInt8, CaseIterable, Sendable, Error {
   case malformedHello = 1
   case versionMismatch = 2
   case wrongCluster = 3
@@ -62,24 +62,24 @@ public enum LinkRejection: UInt8, CaseIterable, Sendable, Error {
   case copy = 15
 
   /// Whether the rejection means that the refused node is not a cluster member.
-  public var deniesMembership: Bool {
+  package var deniesMembership: Bool {
     [.joinSecretMismatch, .joinSecretMissing, .nameInUse, .declined, .tokenRefused, .formerVoter].contains(self)
   }
 }
 
 /// The refusal of a peer that has proved who it is. Both sides read the text.
-public struct LinkDenial: Hashable, Sendable {
-  public let code: LinkRejection
-  public let text: String
+package struct LinkDenial: Hashable, Sendable {
+  package let code: LinkRejection
+  package let text: String
 
-  public init(_ code: LinkRejection, _ text: String) {
+  package init(_ code: LinkRejection, _ text: String) {
     self.code = code
     self.text = text
   }
 }
 
 /// How a link ended, as a hint about the peer's state.
-public enum LinkDownCause: Hashable, Sendable {
+package enum LinkDownCause: Hashable, Sendable {
   /// Either side closed the link cleanly, or abandoned it although the peer may still be alive.
   case closed
   /// Reset by the peer or its host: the process is likely gone.
@@ -98,7 +98,7 @@ public enum LinkDownCause: Hashable, Sendable {
 }
 
 /// The events of links, in their order, on the control loop's thread.
-public enum LinkEvent: Hashable, Sendable {
+package enum LinkEvent: Hashable, Sendable {
   /// A peer proved the join secret, so its CA may enter the trust bundle. Always precedes the link's `up` event.
   case introduced(NodeName, incarnation: UInt64, authority: [UInt8])
   /// A peer proved a join token: it may be admitted. Always before the `up` of its link.
@@ -118,17 +118,17 @@ public enum LinkEvent: Hashable, Sendable {
 }
 
 /// One established link, for `status`.
-public struct LinkStatistics: Hashable, Sendable, Codable {
-  public var node: NodeName
-  public var address: String
+package struct LinkStatistics: Hashable, Sendable, Codable {
+  package var node: NodeName
+  package var address: String
   /// True when this node dialled.
-  public var outbound: Bool
-  public var upSeconds: Double
+  package var outbound: Bool
+  package var upSeconds: Double
   /// The smoothed round trip of pings, or nil before the first.
-  public var roundTripMilliseconds: Double?
-  public var bytesSent: UInt64
-  public var bytesReceived: UInt64
-  public var framesReceived: UInt64
-  public var queuedBytes: Int
-  public var callsInFlight: Int
+  package var roundTripMilliseconds: Double?
+  package var bytesSent: UInt64
+  package var bytesReceived: UInt64
+  package var framesReceived: UInt64
+  package var queuedBytes: Int
+  package var callsInFlight: Int
 }

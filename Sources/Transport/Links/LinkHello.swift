@@ -2,7 +2,7 @@ import Primitives
 
 extension ProtocolRange {
   /// The versions of the link protocol that this program speaks.
-  public static let links = ProtocolRange(1...1)
+  package static let links = ProtocolRange(1...1)
   /// Those of an `ActorNode`. Version 2 says that the node takes bytes for Foundation's `Data`, which the mesh never sends.
   static let libraryLinks = ProtocolRange(2...2)
 }

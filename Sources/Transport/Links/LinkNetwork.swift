@@ -6,16 +6,16 @@ import Synchronization
 /// The links of one node to its peers: accepts, dials, keeps alive, replaces, and carries frames in lanes.
 ///
 /// Any thread may call it. Handlers and events run on the loop's thread and must return at once; set them before `listen`.
-public final class LinkNetwork: FrameCarrier {
-  public let loop: EventLoop
-  public let local: LocalNode
+package final class LinkNetwork: FrameCarrier {
+  package let loop: EventLoop
+  package let local: LocalNode
   private let driver: LoopBound<LinkDriver>
   let shared: SharedLinks
   private let latestSecurity: Mutex<LinkSecurity>
 
   /// - Parameter wallSeconds: this node's wall clock, in seconds since 1970; peers are told it.
   /// - Throws: when the credentials do not work together, or the join secret is too short.
-  public init(
+  package init(
     loop: EventLoop, local: LocalNode, credentials: LinkCredentials, versions: ProtocolRange = .links,
     wallSeconds: @escaping @Sendable () -> Int64 = { Int64(time(nil)) }, events: @escaping @Sendable (LinkEvent) -> Void
   ) throws(TLSError) {
@@ -31,26 +31,26 @@ public final class LinkNetwork: FrameCarrier {
         events: events), on: loop)
   }
 
-  public var localNode: NodeName { local.name }
+  package var localNode: NodeName { local.name }
 
   /// Sets the callback that admits or denies each authenticated peer, on the event loop. Call before `listen`.
-  public func onAdmission(
+  package func onAdmission(
     _ judge: @escaping @Sendable (NodeName, LinkTrust, _ authorities: [[UInt8]], _ ownsFirst: Bool) -> LinkDenial?
   ) {
     shared.handlers.withLock { $0.admission = judge }
   }
 
   /// Sets the callback that validates an unknown peer's join token, on the event loop. Call before `listen`.
-  public func onToken(_ judge: @escaping LinkTokenJudge) { shared.handlers.withLock { $0.token = judge } }
+  package func onToken(_ judge: @escaping LinkTokenJudge) { shared.handlers.withLock { $0.token = judge } }
 
   /// Sets a callback, run on the loop, that extends peers' timeouts. Dropping a link under overload costs another handshake.
-  public func allow(gracePeriod: @escaping @Sendable () -> Duration) {
+  package func allow(gracePeriod: @escaping @Sendable () -> Duration) {
     loop.post { [driver] in driver.value.gracePeriod = gracePeriod }
   }
 
   /// Accepts links at the local address, and returns it with the port the kernel chose where 0 was asked for.
   @discardableResult
-  public func listen() throws(SystemError) -> SocketAddress {
+  package func listen() throws(SystemError) -> SocketAddress {
     let socket = Acceptor.Box(try Listener(on: local.address))
     let address = socket.address
     loop.post { [driver] in driver.value.accept(on: socket) }
@@ -64,7 +64,7 @@ public final class LinkNetwork: FrameCarrier {
   /// Maintains a permanent link to each of these nodes. Links to others are opened only on demand.
   ///
   /// - Parameter unusedTime: how long any other link may be unused before it is closed, unless its peer keeps it. Nil keeps all links.
-  public func setPeers(_ peers: [NodeName: SocketAddress], closingOthersAfter unusedTime: Duration? = nil) {
+  package func setPeers(_ peers: [NodeName: SocketAddress], closingOthersAfter unusedTime: Duration? = nil) {
     shared.learn(peers)
     loop.post { [driver] in
       driver.value.unusedTime = unusedTime
@@ -81,46 +81,46 @@ public final class LinkNetwork: FrameCarrier {
   }
 
   /// Whether frames for the node can be sent; dials nobody.
-  public func hasAddress(of node: NodeName) -> Bool { shared.address(node) != nil || shared.current(node) != nil }
+  package func hasAddress(of node: NodeName) -> Bool { shared.address(node) != nil || shared.current(node) != nil }
 
   /// Learns where a node accepts links, so that frames for it can be sent.
-  public func learn(_ node: NodeName, at address: SocketAddress) { learn([node: address]) }
-  public func learn(_ addresses: [NodeName: SocketAddress]) { shared.learn(addresses) }
+  package func learn(_ node: NodeName, at address: SocketAddress) { learn([node: address]) }
+  package func learn(_ addresses: [NodeName: SocketAddress]) { shared.learn(addresses) }
 
   /// Replaces the credentials for new connections. If this node's certificate changed, links are reopened, and each old one
   /// closes once its calls complete.
-  public func update(_ credentials: LinkCredentials) throws(TLSError) {
+  package func update(_ credentials: LinkCredentials) throws(TLSError) {
     let security = try LinkSecurity(credentials, after: latestSecurity.withLock { $0 })
     latestSecurity.withLock { $0 = security }
     loop.post { [driver] in driver.value.update(security) }
   }
 
   /// Sets the id that distinguishes this cluster from others of the same name. Links to other clusters are closed.
-  public func belong(to cluster: ClusterID) { loop.post { [driver] in driver.value.belong(to: cluster) } }
+  package func belong(to cluster: ClusterID) { loop.post { [driver] in driver.value.belong(to: cluster) } }
 
   /// Sets the membership keys that new connections prove, in addition to the credentials.
-  public func prove(_ keys: MemberKeys) { loop.post { [driver] in driver.value.memberKeys = keys } }
+  package func prove(_ keys: MemberKeys) { loop.post { [driver] in driver.value.memberKeys = keys } }
 
   /// Releases the held frames of a node that joined with a signed token and this CA, once the Raft log has admitted it.
-  public func release(_ node: NodeName, authority: [UInt8]) {
+  package func release(_ node: NodeName, authority: [UInt8]) {
     loop.post { [driver] in driver.value.release(node, authority: authority) }
   }
 
   /// Permanently stops presenting the join token on new connections.
-  public func retireToken() { loop.post { [driver] in driver.value.isTokenRetired = true } }
+  package func retireToken() { loop.post { [driver] in driver.value.isTokenRetired = true } }
 
   // MARK: Frames
 
-  public func link(to node: NodeName) -> LinkID? { outbox(for: node)?.id }
+  package func link(to node: NodeName) -> LinkID? { outbox(for: node)?.id }
 
   /// Sends a message to a node, dialling it when no link exists. Best effort: it may be lost with the link.
   @discardableResult
-  public func send(_ kind: FrameKind, _ lane: Lane, to node: NodeName, body: [UInt8]) -> SendResult {
+  package func send(_ kind: FrameKind, _ lane: Lane, to node: NodeName, body: [UInt8]) -> SendResult {
     guard let outbox = outbox(for: node) else { return .unknownNode }
     return outbox.send(Frame(kind: kind, lane: lane, body: body))
   }
 
-  public func send(_ frame: Frame, on link: LinkID) -> SendResult { shared.outbox(link)?.send(frame) ?? .closed }
+  package func send(_ frame: Frame, on link: LinkID) -> SendResult { shared.outbox(link)?.send(frame) ?? .closed }
 
   private func outbox(for node: NodeName) -> Outbox? {
     let (outbox, isNew) = shared.outbox(for: node) { [driver] outbox in
@@ -132,48 +132,48 @@ public final class LinkNetwork: FrameCarrier {
   }
 
   /// Calls `handler` for each message of one of these kinds.
-  public func onFrame(_ kinds: [FrameKind], _ handler: @escaping @Sendable (LinkPeer, Frame) -> Void) {
+  package func onFrame(_ kinds: [FrameKind], _ handler: @escaping @Sendable (LinkPeer, Frame) -> Void) {
     shared.handlers.withLock { handlers in
       for kind in kinds { handlers.frames[kind] = handler }
     }
   }
 
   /// Calls `handler` for each message of a kind with the node that sent it.
-  public func onFrame(_ kind: FrameKind, _ handler: @escaping @Sendable (NodeName, [UInt8]) -> Void) {
+  package func onFrame(_ kind: FrameKind, _ handler: @escaping @Sendable (NodeName, [UInt8]) -> Void) {
     onFrame([kind]) { peer, frame in handler(peer.node, frame.body) }
   }
 
-  public func onLinkClosed(_ handler: @escaping @Sendable (LinkPeer, String) -> Void) {
+  package func onLinkClosed(_ handler: @escaping @Sendable (LinkPeer, String) -> Void) {
     shared.handlers.withLock { $0.closed.append(handler) }
   }
 
   /// Reruns `onAdmission` for the given nodes that were admitted by the join secret alone, and closes denied links.
-  public func judgeAgain(_ nodes: Set<NodeName>) { loop.post { [driver] in driver.value.judgeAgain(nodes) } }
+  package func judgeAgain(_ nodes: Set<NodeName>) { loop.post { [driver] in driver.value.judgeAgain(nodes) } }
 
   /// Closes the links to the peer's process and refuses it from now on. The node's next process is evaluated afresh.
-  public func refuseProcess(of peer: LinkPeer, _ denial: LinkDenial) {
+  package func refuseProcess(of peer: LinkPeer, _ denial: LinkDenial) {
     loop.post { [driver] in driver.value.refuseProcess(of: peer, denial) }
   }
 
   /// Ends all links, and refuses every peer from now on. It goes on dialling, so that the peers learn why.
-  public func withdraw(_ denial: LinkDenial) { loop.post { [driver] in driver.value.withdraw(denial) } }
+  package func withdraw(_ denial: LinkDenial) { loop.post { [driver] in driver.value.withdraw(denial) } }
 
   /// Ends the links with a node that the cluster no longer wants.
-  public func disconnect(_ node: NodeName, reason: String) {
+  package func disconnect(_ node: NodeName, reason: String) {
     loop.post { [driver] in driver.value.disconnect(node, reason) }
   }
 
   // MARK: The end, and numbers
 
   /// Tells every peer that this node leaves, and ends all links. Returns when they have ended, at most a second later.
-  public func close(reason: String) async {
+  package func close(reason: String) async {
     await withCheckedContinuation { continuation in
       loop.post { [driver] in driver.value.close(reason) { continuation.resume() } }
     }
   }
 
   /// The established links, by node.
-  public func statistics() async -> [LinkStatistics] {
+  package func statistics() async -> [LinkStatistics] {
     await withCheckedContinuation { continuation in
       loop.post { [driver] in continuation.resume(returning: driver.value.statistics()) }
     }

@@ -2,18 +2,18 @@ import Networking
 import Primitives
 
 /// A join token in the form used by the link handshake.
-public struct LinkToken: Sendable {
-  public let id: UInt64
+package struct LinkToken: Sendable {
+  package let id: UInt64
   let keys: TokenKeys
 
   /// - Parameter key: 32 bytes derived from the token's secret. The cluster has the same key.
-  public init(id: UInt64, key: [UInt8]) {
+  package init(id: UInt64, key: [UInt8]) {
     self.id = id
     keys = .shared(key)
   }
 
   /// - Parameter cluster: the key that verifies a control node's answer to the token.
-  public init(id: UInt64, own: PrivateKey, cluster: PublicKey) {
+  package init(id: UInt64, own: PrivateKey, cluster: PublicKey) {
     self.id = id
     keys = .pair(own: own, peer: cluster)
   }
@@ -47,7 +47,7 @@ enum TokenKeys: Sendable {
 }
 
 /// The result of validating an unknown peer's join token.
-public enum LinkTokenAnswer: Sendable {
+package enum LinkTokenAnswer: Sendable {
   /// The key that verifies the peer's proof of the token.
   case key([UInt8])
   /// The keys of a token that is proved by signatures.
@@ -59,4 +59,4 @@ public enum LinkTokenAnswer: Sendable {
 }
 
 /// Validates a token by its id, for a node that offers these CAs.
-public typealias LinkTokenJudge = @Sendable (_ token: UInt64, _ node: NodeName, _ authorities: [[UInt8]]) -> LinkTokenAnswer
+package typealias LinkTokenJudge = @Sendable (_ token: UInt64, _ node: NodeName, _ authorities: [[UInt8]]) -> LinkTokenAnswer

@@ -4,7 +4,7 @@ import Primitives
 /// The keys by which a node shows that it is a member to a peer that cannot verify its certificate.
 ///
 /// A node that was away has an old trust bundle, and may have a certificate of an authority that is forgotten by now.
-public struct MemberKeys: Sendable {
+package struct MemberKeys: Sendable {
   /// The key of the node's own CA, which the cluster knows for as long as the node is a member.
   var authority: PrivateKey
   /// The keys known to all control nodes: the current one first, then the earlier ones.
@@ -14,7 +14,7 @@ public struct MemberKeys: Sendable {
   /// On a worker node, which has no shared key: checks the signatures of control nodes.
   var controlKey: PublicKey?
 
-  public init(authority: PrivateKey, shared: [[UInt8]], control: [PrivateKey] = [], controlKey: PublicKey? = nil) {
+  package init(authority: PrivateKey, shared: [[UInt8]], control: [PrivateKey] = [], controlKey: PublicKey? = nil) {
     self.control = Array(control.prefix(LinkLimits.memberProofsMax))
     self.controlKey = controlKey
     self.authority = authority

@@ -11,7 +11,7 @@ import Transport
 /// The actor runs on the control loop, where the drivers are confined. `view` can be read from anywhere at any time.
 public actor ClusterRuntime {
   public nonisolated let local: ClusterLocal
-  public nonisolated let links: LinkNetwork
+  package nonisolated let links: LinkNetwork
   /// Encrypts and decrypts Secret objects. A node that joined with a token can decrypt none until a member has sent it the key.
   public nonisolated var secrets: SecretSeal { joinSecrets.seal }
   /// The join secret in force.
@@ -26,7 +26,7 @@ public actor ClusterRuntime {
   private let core: ClusterCore
 
   /// Creates all components without starting them. Throws if the gossip port is in use or the stored state is unusable.
-  public init(
+  package init(
     loop: EventLoop, local: ClusterLocal, links: LinkNetwork, storage: NodeStorage, secrets: ClusterSecrets,
     identity: NodeIdentity, trust: TrustBundle, savedRegistry: SavedRegistry?,
     clock: WallClock, seed: UInt64, denied: @escaping DeniedAction.Report
@@ -212,7 +212,7 @@ public actor ClusterRuntime {
   /// Tells the others which members cannot connect to this node.
   public func report(unreachableFrom nodes: [NodeName]) { core.ownEntries.report(unreachableFrom: nodes) }
 
-  public func received(_ event: LinkEvent) { core.received(event) }
+  package func received(_ event: LinkEvent) { core.received(event) }
 
   /// Marks this process as leaving for good. Otherwise it takes the desired state `leaving` for a leftover of its last run, and undoes it.
   public func setDeparting(_ isDeparting: Bool) { core.membershipStatus.isDeparting = isDeparting }

@@ -9,7 +9,7 @@ public enum LinkRefusal {
   /// Adds a remedy that preserves the refused node's class (control or worker), which the refusing node may not know.
   ///
   /// - Parameter isWorker: whether this node is known to be a worker node.
-  public static func advised(_ event: LinkEvent, isWorker: Bool) -> LinkEvent {
+  package static func advised(_ event: LinkEvent, isWorker: Bool) -> LinkEvent {
     guard case .refused(let code, let byPeer, let node, let address, var text) = event else { return event }
     let command = "mesh-node token create"
     let options = "--worker --allow NAMESPACE"

@@ -78,7 +78,7 @@ public enum CallRights {
   }
 
   /// Enforces the table for a node's actor system, and audits each refusal.
-  public static func gate(of cluster: ClusterRuntime) -> CallGate {
+  package static func gate(of cluster: ClusterRuntime) -> CallGate {
     { target, peer in
       let peerClass = cluster.peerClass(of: peer)
       if let denied = denial(of: target.name, by: peer.node, peerClass) {

@@ -56,7 +56,7 @@ public struct JoinTokenText: Hashable, Sendable {
   public var key: [UInt8] {
     HKDF.derive(material: secret, salt: Array(cluster.string.utf8), info: Array("mesh-node join token".utf8), count: 32)
   }
-  public var linkToken: LinkToken {
+  package var linkToken: LinkToken {
     clusterKey.map { LinkToken(id: id.number, own: PrivateKey(seed: secret), cluster: $0) }
       ?? LinkToken(id: id.number, key: key)
   }

@@ -11,7 +11,7 @@ public struct JoinTokenValidator {
   let control: ControlState
   let seal: SecretSeal
 
-  public func answer(to id: JoinTokenID, of node: NodeName, offering authorities: [[UInt8]], at milliseconds: UInt64)
+  package func answer(to id: JoinTokenID, of node: NodeName, offering authorities: [[UInt8]], at milliseconds: UInt64)
     -> LinkTokenAnswer
   {
     guard !control.rights.isWorker(local) else { return .undecided("\(local) is a worker node, and lets nobody in") }

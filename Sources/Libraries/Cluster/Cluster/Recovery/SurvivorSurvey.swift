@@ -27,7 +27,7 @@ public final class SurvivorSurvey: Sendable {
   public init() {}
 
   /// Blocks until each node has answered or failed.
-  public func ask(_ peers: [NodeName: SocketAddress], as local: LocalNode, _ credentials: LinkCredentials, keys: MemberKeys)
+  package func ask(_ peers: [NodeName: SocketAddress], as local: LocalNode, _ credentials: LinkCredentials, keys: MemberKeys)
     throws
     -> Result
   {

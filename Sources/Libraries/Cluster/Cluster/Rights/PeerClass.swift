@@ -14,7 +14,7 @@ public enum PeerClass: Hashable, Sendable, CaseIterable {
   case unknown
 
   /// Classifies a peer as the node `local` sees it.
-  public init(of peer: LinkPeer, in control: ControlState, on local: NodeName) {
+  package init(of peer: LinkPeer, in control: ControlState, on local: NodeName) {
     let isGone = control.desiredState(of: peer.node) == .gone
     let isAdmitted = control.trust.nodes.contains(peer.node)
     if control.rights.isWorker(peer.node) {
@@ -54,5 +54,5 @@ public enum PeerClass: Hashable, Sendable, CaseIterable {
 }
 
 extension ClusterRuntime {
-  public nonisolated func peerClass(of peer: LinkPeer) -> PeerClass { PeerClass(of: peer, in: view.control, on: local.name) }
+  package nonisolated func peerClass(of peer: LinkPeer) -> PeerClass { PeerClass(of: peer, in: view.control, on: local.name) }
 }
