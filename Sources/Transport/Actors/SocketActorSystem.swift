@@ -36,7 +36,7 @@ public final class SocketActorSystem: DistributedActorSystem {
   /// Attaches to the carrier, which must not have started.
   ///
   /// - Parameter gate: without one, every peer may call every target. With one, actors without a table take no remote call.
-  public convenience init(carrier: any FrameCarrier, gate: CallGate? = nil) {
+  package convenience init(carrier: any FrameCarrier, gate: CallGate? = nil) {
     self.init(carrier: carrier, gate: gate, pause: { try await Task.sleep(for: $0) })
   }
 
@@ -60,7 +60,7 @@ public final class SocketActorSystem: DistributedActorSystem {
   }
 
   /// Refuses new calls as `unavailable`, cancels those that run and fails those that wait.
-  public func shutDown() {
+  package func shutDown() {
     let sessions = state.withLock { state in
       state.isShutDown = true
       defer { state.sessions = [:] }
@@ -114,7 +114,7 @@ public final class SocketActorSystem: DistributedActorSystem {
   public func resignID(_ id: MeshActorID) {
     guard let life = id.life else { return }
     actors.remove(id)
-    watches.forget(.actor(ActorKey(id)))
+    watches.forget(.actor(id))
     watches.ended(life: life)
   }
 
@@ -145,14 +145,14 @@ public final class SocketActorSystem: DistributedActorSystem {
   public func unwatch(_ watch: ActorWatch) { unwatch(watch.actor, for: .closure(watch.number)) }
 
   func watch(_ actor: MeshActorID, for watcher: Watcher, told: @escaping WatchTable.Told) throws(MeshError) {
-    do { try watches.watch(ActorKey(actor), for: watcher, told: told) } catch { throw error.ofOwnCall }
+    do { try watches.watch(actor, for: watcher, told: told) } catch { throw error.ofOwnCall }
   }
 
-  func unwatch(_ actor: MeshActorID, for watcher: Watcher) { watches.unwatch(ActorKey(actor), for: watcher) }
+  func unwatch(_ actor: MeshActorID, for watcher: Watcher) { watches.unwatch(actor, for: watcher) }
 
   /// Sets the nodes that are dead or have left. Watchers of their actors are notified, and pending calls to them fail now instead
   /// of when the link times out.
-  public func update(gone: Set<NodeName>) {
+  package func update(gone: Set<NodeName>) {
     let new = watches.update(gone: gone)
     guard !new.isEmpty else { return }
     let sessions = state.withLock { $0.sessions.values.filter { new.contains($0.peer.node) } }
@@ -295,7 +295,6 @@ public final class SocketActorSystem: DistributedActorSystem {
       }
       return
     }
-    session.peerReadsData.store(peer.readsData, ordering: .relaxed)
     switch frame.kind {
     case .request: receive(request: frame, from: peer, on: session)
     case .reply: session.reply(frame.id, body: frame.body)
@@ -396,13 +395,13 @@ public final class SocketActorSystem: DistributedActorSystem {
   // MARK: Numbers
 
   /// Sets a callback for each traced call served here, so that a trace can be followed from node to node.
-  public func onTracedCall(_ report: @escaping @Sendable (TracedCall) -> Void) {
+  package func onTracedCall(_ report: @escaping @Sendable (TracedCall) -> Void) {
     let former = traced.withLock { Swift.exchange(&$0, with: report) }
     withExtendedLifetime(former) {}
   }
 
   /// The well-known names of the types of actor that have lived here, sorted.
-  public var actorNames: [String] { actors.types.map(\.name).sorted() }
+  package var actorNames: [String] { actors.types.map(\.name).sorted() }
 
   /// The remote calls that actors of this node have answered, by type, function and result. Direct calls within the node are not
   /// among them.
@@ -411,7 +410,7 @@ public final class SocketActorSystem: DistributedActorSystem {
   }
 
   /// The counters of the system since it was made.
-  public var statistics: CallStatistics {
+  package var statistics: CallStatistics {
     CallStatistics(
       callsSent: counters.callsSent.load(ordering: .relaxed),
       callsServed: counters.callsServed.load(ordering: .relaxed),
@@ -422,16 +421,16 @@ public final class SocketActorSystem: DistributedActorSystem {
   }
 }
 
-public struct CallStatistics: Hashable, Sendable, Codable {
-  public var callsSent: UInt64
-  public var callsServed: UInt64
+package struct CallStatistics: Hashable, Sendable, Codable {
+  package var callsSent: UInt64
+  package var callsServed: UInt64
   /// Calls answered with an error before they reached an actor.
-  public var callsRefused: UInt64
+  package var callsRefused: UInt64
   /// Replies that no call waited for: late, unknown or twice.
-  public var unexpectedReplies: UInt64
+  package var unexpectedReplies: UInt64
   /// The number of replies dropped because the send queue to the caller was full.
-  public var lostReplies: UInt64
+  package var lostReplies: UInt64
   /// The current watches: those made by this node, and those that peers have on its actors.
-  public var watchesMade: Int
-  public var watchesServed: Int
+  package var watchesMade: Int
+  package var watchesServed: Int
 }

@@ -29,13 +29,11 @@ package struct SitesFeature: NodeFeature {
   package init(
     _ sites: LocalSites, as border: BorderSettings?, cluster: ClusterRuntime, access: ConnectedCluster,
     system: SocketActorSystem, snapshots: SnapshotPublisher, identities: CertificateManager, storage: NodeStorage,
-    directory: String, clusterFilePath: String, lookUp: @escaping HTTPClient.LookUp, tell: @escaping @Sendable (Notice) -> Void
+    clusterFilePath: String, lookUp: @escaping HTTPClient.LookUp, tell: @escaping @Sendable (Notice) -> Void
   ) {
     let surroundings = SiteController.Surroundings(
       cluster: cluster, snapshots: snapshots, identities: identities, lookUp: lookUp, storage: storage, tell: tell)
-    controller = SiteController(
-      as: border, cluster: access, sites: sites, directory: directory,
-      in: surroundings)
+    controller = SiteController(as: border, cluster: access, sites: sites, in: surroundings)
     let configuration = ConfigurationClient(cluster: cluster, system: system)
     let log = RecordLog(about: "site", cluster: cluster, configuration: configuration, snapshots: snapshots)
     pairing = SitePairing(

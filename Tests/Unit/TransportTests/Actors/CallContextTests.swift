@@ -136,11 +136,21 @@ import Testing
     #expect(await reasons.first { _ in true } == .absent)
   }
 
-  @Test func `a reference by name follows the name, and equals a passed one`() async throws {
+  @Test func `a reference by name follows the name, and equals only another one by name`() async throws {
     let byName = try Cart.on(local.id.node, using: client)
-    let (_, next) = try await twoCarts()
+    let (ended, next) = try await twoCarts()
     #expect(try await byName.owner() == "second")
-    #expect(Set([byName]).contains(next))
+    #expect(byName != next && byName != ended)
+    #expect(Set([byName, ended, next, try Cart.on(local.id.node, using: client)]).count == 3)
+  }
+
+  @Test func `a watch by name is cancelled through a passed reference`() async throws {
+    let cart = try await shop.logIn("first")
+    let byName = try Cart.on(local.id.node, using: client)
+    try client.watch(byName.id, for: .closure(1)) { _ in }
+    #expect(client.statistics.watchesMade == 1)
+    client.unwatch(cart.id, for: .closure(1))
+    #expect(client.statistics.watchesMade == 0)
   }
 
   @Test func `an ended actor decodes on its own node to a reference whose calls fail`() async throws {
@@ -199,18 +209,19 @@ import Testing
     #expect(try await RemoteCall.with(timeout: .seconds(200)) { try await shop.timeForLaterCall() } == CallLimits.timeoutMax)
   }
 
-  @Test func `an older peer gets data as an array of numbers`() async throws {
-    let data = Data((0...255).map { UInt8($0) })
-    #expect(try await shop.size(data) == 256)
-    let numbers = ValueWriter()
-    try numbers.append(data.map(Int.init))
-    #expect(Array(try #require(near.sent.last).body.suffix(numbers.bytes.count)) == numbers.bytes)
+  @Test func `data travels as bytes from the first call on`() async throws {
+    let bytes = (0...255).map { UInt8($0) }
+    #expect(try await shop.size(Data(bytes)) == 256)
+    let expected = ValueWriter()
+    try expected.append(bytes)
+    #expect(Array(try #require(near.sent.last).body.suffix(expected.bytes.count)) == expected.bytes)
   }
 
-  @Test func `data that fits only as bytes travels so to any peer`() throws {
-    let writer = ValueWriter()
-    try writer.append([Data](repeating: Data(repeating: 200, count: 62_500), count: 56))
-    #expect(writer.bytes(readsData: false).count <= CallLimits.bodyBytesMax)
+  @Test func `data is also read from an array of numbers`() throws {
+    let numbers = ValueWriter()
+    try numbers.append(Array(0...255))
+    let data = try ValueTape(numbers.bytes, from: 0, count: 1).decode(Data.self, at: 0)
+    #expect(data == Data((0...255).map { UInt8($0) }))
   }
 
   @Test func `the refusal of superEncoder names it`() async throws {
