@@ -50,7 +50,7 @@ private struct Scene {
   mutating func edit(_ kind: ObjectKind, _ path: ArraySlice<String>, _ key: String, to text: String) throws {
     let stored = try #require(objects.first { $0.key.kind == kind && $0.key.name == Self.name })
     let value = try #require(YAMLParser.parse(Array(text.utf8)).documents.first)
-    try apply(stored.tree.changing(path) { IstioHostMove.isRedirect($0) ? $0 : $0.setting(key, to: value) }.yaml)
+    try apply(stored.tree.changing(path) { ExposedRoute.isRedirect($0) ? $0 : $0.setting(key, to: value) }.yaml)
   }
 
   @discardableResult
@@ -59,8 +59,7 @@ private struct Scene {
     change.judge(by: try comparison(for: change), teams: [])
     guard change.refusals.isEmpty else { return change }
     try apply(change.written.map(\.text).joined(separator: "---\n"))
-    let deleted = change.obsolete + change.dropped
-    objects.removeAll { deleted.contains($0.key) }
+    objects.removeAll { change.dropped.contains($0.key) }
     return change
   }
 
@@ -69,7 +68,7 @@ private struct Scene {
     let run = GatewayDryRun(try Fixture.settings(), gateways: [], applications: try Self.services())
     let versions = run.versions(
       of: objects.enumerated().map { StoredObject($1, created: UInt64($0 + 1)) }, writing: Fixture.changeSet(text).objects,
-      deleting: change.obsolete + change.dropped)
+      deleting: change.dropped)
     return ReachComparer(versions, hosts: change.hosts).resultAmongAllHosts
   }
 
@@ -77,7 +76,7 @@ private struct Scene {
     try ["web", "next", "old", "auth"].map { try Fixture.workload($0) }
   }
 
-  /// - Parameter isIstio: as version 0.3.0 wrote them beside Istio's Gateways.
+  /// - Parameter isIstio: as version 0.3.0 stored them beside Istio's Gateways.
   static func documents(_ service: String = "web", _ host: String = host, ports: (UInt16, UInt16), isIstio: Bool) -> String {
     guard isIstio else { return exposure(service, ports: ports).documents(for: host).joined(separator: "---\n") }
     let name = Exposure.name(of: host)
@@ -270,34 +269,41 @@ private struct Scene {
     return (losses, kept, refused)
   }
 
-  @Test(arguments: [false, true])
-  func `without edits, a later run leaves what a first run would write`(wasIstio: Bool) throws {
+  @Test func `without edits, a later run leaves what a first run would write`() throws {
     for (first, second): ((UInt16, UInt16), (UInt16, UInt16)) in [((80, 443), (8081, 8443)), ((8081, 8443), (80, 443))] {
       var (twice, once) = (Scene(), Scene())
-      try twice.apply(Scene.documents(ports: first, isIstio: wasIstio))
+      try twice.apply(Scene.documents(ports: first, isIstio: false))
       #expect(try twice.expose(Scene.exposure("next", ports: second)).refusals == [])
       try once.expose(Scene.exposure("next", ports: second))
-      // The certificate of a host that has moved stays in the gateways' namespace.
-      let differing = Set(Set(twice.objects).symmetricDifference(once.objects).map(\.key.kind))
-      #expect(differing == (wasIstio ? [.certificate, .kubernetesGateway, .referenceGrant] : []))
+      #expect(Set(twice.objects) == Set(once.objects))
       #expect(try twice.guards(at: second.1) == [] && twice.guards(at: first.1) == nil)
     }
   }
 
-  @Test func `a host that cannot move takes only a run that changes nothing`() throws {
+  @Test func `a host that is stored as Istio's objects is served, listed and removed, but not updated`() throws {
     var scene = Scene()
-    let beta = "{match: [{headers: {beta: {exact: b}}}], route: [{destination: {host: next, port: {number: 9080}}}]}, {route:"
-    try scene.apply(Scene.documents(ports: (80, 443), isIstio: true).replacing("{route:", with: beta))
-    let before = scene.objects
-    #expect(try scene.expose(Scene.exposure()).refusals == [])
-    #expect(scene.objects.filter { $0.key.kind != .certificate } == before)
-    var guarded = Scene.exposure()
-    guarded.options.sources = ["10.0.0.0/8"]
-    var limited = Scene.exposure()
-    limited.options.bodyBytes = 1000
-    for other in [Scene.exposure("next"), Scene.exposure(ports: (80, 8443)), guarded, limited] {
-      #expect(try scene.expose(other).refusals.joined().contains("cannot carry over"))
-    }
+    try scene.apply(Scene.documents(ports: (80, 443), isIstio: true))
+    try scene.apply(
+      """
+      {apiVersion: security.istio.io/v1, kind: AuthorizationPolicy,
+        metadata: {name: \(Scene.name).sources, namespace: istio-system, labels: {\(Exposure.label.key): \(Exposure.label.value)}},
+        spec: {selector: {matchLabels: {istio: ingressgateway}}, action: DENY, rules: [
+          {from: [{source: {notRemoteIpBlocks: [10.0.0.0/8]}}], to: [{operation: {hosts: [\(Scene.host)], ports: ['443']}}]}]}}
+      """)
+    #expect(try scene.guards(at: 443) == ["policy"])
+    // The list of addresses holds for every name that the listener serves.
+    let rules = try #require(try scene.listeners().first { $0.port == 443 }?.access.requests.deny?.rules)
+    #expect(!rules.isEmpty && !rules.flatMap(\.operations).joined().contains { $0.attribute == .host })
+
+    let listed = ExposedHost.all(among: scene.objects)
+    #expect(listed.map(\.host) == [Scene.host] && listed.map(\.options) == [["allow-from=10.0.0.0/8"]])
+    #expect(listed.flatMap(\.routes).map(\.targets) == [["web:9080"]])
+
+    let update = try scene.expose(Scene.exposure())
+    #expect(update.written.isEmpty && update.refusals.joined().contains("expose --remove \(Scene.host)"))
+
+    let removal = ExposureRemoval(of: [Scene.host], path: nil, in: "default", among: scene.objects, after: nil).change
+    #expect(removal.refusals == [] && Set(removal.dropped).isSuperset(of: scene.objects.map(\.key)))
   }
 
   @Test func `a host stays at its address`() throws {

@@ -2,7 +2,7 @@ import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// Applies listener settings for hosts created by the `expose` command. It finds them by label, to include older ones.
+/// Applies listener settings for hosts created by the `expose` command. It finds them by label.
 struct ExposedListeners {
   let objects: ConfigStore
   let topology: GatewayAPI.Topology?
@@ -52,7 +52,7 @@ struct ExposedListeners {
 
   // MARK: Lists of users and addresses
 
-  /// Adjusts the DENY rules in which `expose` stores a Gateway's allowlists, a form that older nodes can enforce too. At an
+  /// Adjusts the DENY rules in which `expose` stores a Gateway's allowlists. At an
   /// Istio Gateway the rules lose their host conditions, so that they cover all of its names. The list of users is limited to
   /// the users of the Gateway's identity provider.
   private func bindLists(of gateway: ObjectKey, in policies: inout AuthorizationPolicies) {

@@ -12,7 +12,7 @@ public struct ExposedHost: Encodable, Sendable {
 
   public let host: String
   public let namespace: String
-  /// Whether the host still uses Istio API objects, as versions before 0.4.0 created when Istio Gateways existed.
+  /// Whether the host has objects of Istio's API, as versions before 0.4.0 stored. It can be listed and removed, but not updated.
   public let isIstio: Bool
   /// The host was removed, and its name stays reserved only so that no wildcard serves it.
   public let isClosed: Bool
@@ -41,14 +41,6 @@ public struct ExposedHost: Encodable, Sendable {
 
   func key(_ kind: ObjectKind, _ ending: String = "") -> ObjectKey {
     ObjectKey(kind: kind, namespace: namespace, name: Exposure.name(of: host) + ending)
-  }
-
-  /// An exposure that generates the same objects as a first run of `expose`.
-  var plainExposure: Exposure {
-    var exposure = Exposure(namespace: namespace, service: "any", port: 80, issuer: certificate)
-    exposure.plainPort = httpPort ?? exposure.plainPort
-    exposure.securePort = httpsPort ?? exposure.securePort
-    return exposure
   }
 
   public static func all(among all: [MeshObject]) -> [ExposedHost] {

@@ -30,7 +30,13 @@ struct ExposedRoute {
 
   /// The rules of an HTTPRoute or VirtualService, excluding Istio's redirect to HTTPS.
   static func rules(of route: YAMLNode) -> [YAMLNode] {
-    route.nodes(at: ["spec", "rules"]) + route.nodes(at: ["spec", "http"]).filter { !IstioHostMove.isRedirect($0) }
+    route.nodes(at: ["spec", "rules"]) + route.nodes(at: ["spec", "http"]).filter { !isRedirect($0) }
+  }
+
+  /// Whether a rule of a VirtualService is the one that sends a whole port to HTTPS.
+  static func isRedirect(_ rule: YAMLNode) -> Bool {
+    let tree = DocumentTree(rule)
+    return tree["redirect"]["scheme"].text == "https" && tree["match"].items.flatMap(\.entries).map(\.key) == ["port"]
   }
 
   /// Returns the rule's path prefix, or nil if the rule was not created by `--path`.
@@ -75,7 +81,7 @@ struct ExposedRoute {
     return .map([("name", .text(name)), ("matches", Self.matches(below: path)), action])
   }
 
-  static func matches(below path: String) -> YAMLNode {
+  private static func matches(below path: String) -> YAMLNode {
     .list([.map([("path", .map([("type", .text("PathPrefix")), ("value", .text(path))]))])])
   }
 
@@ -172,7 +178,7 @@ struct ExposedRoute {
     return Self.stripping(strips, rule)
   }
 
-  static func stripping(_ strips: Bool, _ rule: YAMLNode) -> YAMLNode {
+  private static func stripping(_ strips: Bool, _ rule: YAMLNode) -> YAMLNode {
     let rewrite: YAMLNode = .map([("type", .text("ReplacePrefixMatch")), ("replacePrefixMatch", .text("/"))])
     return changing("URLRewrite", at: ["urlRewrite", "path"], of: rule) { _ in strips ? rewrite : nil }
   }
@@ -195,7 +201,9 @@ struct ExposedRoute {
   }
 
   /// Changes a field in the rule's filter of this type, adding the filter if needed and removing it once empty.
-  static func changing(_ type: String, at path: ArraySlice<String>, of rule: YAMLNode, by change: ([YAMLNode]) -> YAMLNode?)
+  private static func changing(
+    _ type: String, at path: ArraySlice<String>, of rule: YAMLNode, by change: ([YAMLNode]) -> YAMLNode?
+  )
     -> YAMLNode
   {
     var filters: [YAMLNode] = rule.nodes(at: ["filters"])

@@ -5,9 +5,6 @@ import SnapshotModel
 public struct ExposureChange: Sendable {
   public typealias Document = (key: ObjectKey, text: String)
 
-  /// Transitional documents for migrating a host from Istio's objects. They are applied first.
-  public private(set) var bridge: [Document] = []
-  public private(set) var obsolete: [ObjectKey] = []
   public private(set) var written: [Document] = []
   /// Secrets, which are written with the other documents but never printed.
   public internal(set) var secrets: [Document] = []
@@ -79,34 +76,6 @@ public struct ExposureChange: Sendable {
     return host.keys.filter { own($0) != nil && !shared.contains($0) }
   }
 
-  /// Plans a host's migration from Istio's objects to the Gateway API. Manual edits that cannot be carried over cause refusals.
-  mutating func move(_ host: ExposedHost) -> IstioHostMove {
-    let move = IstioHostMove(host, among: objects)
-    refusals += move.obstacles.removingRepeats().map {
-      "\(host.host) moves to the Gateway API, and expose cannot carry over \($0); "
-        + "it is served as before, so change its objects with mesh-node edit"
-    }
-    if move.obstacles.isEmpty { remarks.append("\(host.host) moves from Istio's objects to those of the Gateway API") }
-    bridge += move.bridge.map { ($0.key, $0.tree.yaml) }
-    for document in move.documents { write(document) }
-    for key in keys(onlyOf: host) where key != host.certificate {
-      obsolete.append(key)
-      objects[key] = nil
-    }
-    return move
-  }
-
-  func hasSameEffect(as other: ExposureChange) -> Bool {
-    func comparableBytes(_ document: Document) -> [[UInt8]] {
-      YAMLParser.parse(Array(document.text.utf8)).documents.map { tree in
-        // Ignore the added response headers, because rate limits written by 0.3.0 have no Retry-After.
-        let filter: ArraySlice<String> = ["spec", "configPatches", "patch", "value", "typed_config"]
-        return JSONText.canonical(tree.changing(filter) { $0.setting("response_headers_to_add", to: nil) })
-      }
-    }
-    return refusals == other.refusals && Set(written.map(comparableBytes)) == Set(other.written.map(comparableBytes))
-  }
-
   /// Drops the ServiceEntries of `expose` that no route leads to any more.
   mutating func dropUnusedEntries() {
     let entries = objects.values.filter { entry in
@@ -149,7 +118,7 @@ public struct ExposureChange: Sendable {
         remarks.append("this opens \(gain.pages) to \(gain.audience)")
       }
     }
-    let changed = Set((obsolete + dropped + written.map(\.key)).map(\.description))
+    let changed = Set((dropped + written.map(\.key)).map(\.description))
     for route in comparison.withdrawnRoutes where !changed.contains(route) {
       if isAttachedToHost(route) {
         refusals.append("\(route) would no longer be served; delete or move it first")
@@ -196,11 +165,7 @@ public struct ExposureChange: Sendable {
       }
       return
     }
-    let isMigrating: Bool = !obsolete.isEmpty
-    if isMigrating, holders.contains(where: { $0.before == ownGateway }) {
-      refusals.append(
-        "\(host) would not be served after its move to the Gateway API, because another Gateway has its name or port")
-    } else if let rival = holders.first(where: { $0.isSecure && $0.after != nil && !$0.fallsToWildcard })?.after {
+    if let rival = holders.first(where: { $0.isSecure && $0.after != nil && !$0.fallsToWildcard })?.after {
       remarks.append("the Gateway \(rival) has \(host), too, and keeps it until that Gateway is removed")
     }
   }

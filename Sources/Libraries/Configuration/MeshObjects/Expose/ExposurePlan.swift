@@ -30,23 +30,17 @@ public struct ExposurePlan: Sendable {
     change.dropUnusedEntries()
   }
 
-  /// Plans one host's Certificate, Gateway, routes and policies. A host that still has Istio's objects is migrated first.
+  /// Plans one host's Certificate, Gateway, routes and policies.
   private mutating func add(_ host: String, _ exposure: Exposure, over present: ExposedHost?, retrying attempt: Int64?) {
     change.concern(host, exposure.options)
-    let fresh = exposure.objects(for: host, certifiedIn: present?.certificateNamespace, retrying: attempt)
+    if present?.isIstio == true {
+      return change.refusals.append(
+        "\(host) has an Istio Gateway, which expose cannot update; change its objects with mesh-node edit, "
+          + "or run mesh-node expose --remove \(host) and expose it again with all its options")
+    }
     if let present { consider(present, for: exposure) }
-    // The Certificate is the same whether the host uses Istio's API or the Gateway API.
-    write(fresh.filter { $0.key.kind == .certificate }, for: exposure, at: host)
-    var beforeMove = change
-    let move = present.flatMap { $0.isIstio ? change.move($0) : nil }
-    let afterMoveAlone = change
-    write(fresh.filter { $0.key.kind != .certificate }, for: exposure, at: host)
+    write(exposure.objects(for: host, certifiedIn: present?.certificateNamespace, retrying: attempt), for: exposure, at: host)
     addPolicies(of: exposure, at: host)
-    // Skip a migration that manual edits block if the command changes nothing, as when a script repeats it.
-    guard let move, !move.obstacles.isEmpty, !move.mendsPolicy, change.hasSameEffect(as: afterMoveAlone) else { return }
-    beforeMove.secrets = change.secrets
-    beforeMove.remarks.append("\(host) has these routes and policies already, so its edited objects stay as they are")
-    change = beforeMove
   }
 
   private mutating func write(_ documents: [Exposure.Document], for exposure: Exposure, at host: String) {
@@ -67,8 +61,8 @@ public struct ExposurePlan: Sendable {
     change.remarks += policies.remarks
   }
 
-  /// A new ServiceEntry goes in the gateways' namespace, where a hardened cluster allows loopback endpoints. One from an older
-  /// version stays in the host's namespace, whose DestinationRules apply to it.
+  /// A new ServiceEntry goes in the gateways' namespace, where a hardened cluster allows loopback endpoints. One that is stored
+  /// in the host's namespace stays there, since that namespace's DestinationRules apply to it.
   private mutating func addEntry(of exposure: Exposure) {
     let entries = [exposure.namespace, GatewayDefinition.defaultNamespace].compactMap(exposure.entry)
     if let entry = entries.first(where: { change.own($0.key) != nil }) ?? entries.last { change.write(entry) { $0.tree } }

@@ -12,7 +12,6 @@ import SnapshotModel
 struct GatewayPreview {
   let cluster: ClusterRuntime
   let snapshots: SnapshotPublisher
-  let gatewayProbe: GatewayProbe
 
   func answer(_ request: GatewayPreviewRequest) async throws -> GatewayPreviewAnswer {
     let view = cluster.view
@@ -31,14 +30,6 @@ struct GatewayPreview {
     let versions = run.versions(of: objects, writing: changeSet.objects, deleting: request.deleted)
     let teams = view.control.rights.teamNames.subtracting([request.namespace])
     let comparer = ReachComparer(versions, hosts: request.hosts, ignoring: teams)
-    var answer = GatewayPreviewAnswer(comparison: comparer.resultAmongAllHosts, teams: teams.sorted())
-    let created = Set(changeSet.objects.map(\.key)).subtracting(objects.map(\.key))
-    let listeners = versions.flatMap(\.after.gateways)
-    let ports = Set(listeners.filter { !created.isDisjoint(with: $0.keys) }.map(\.port))
-    if listeners.contains(where: { $0.hasIstioGateways && ports.contains($0.port) }) {
-      let results = await gatewayProbe.everywhere(GatewayProbeRequest(gateway: "", url: nil)).results
-      answer.olderNodes = results.filter { $0.sharesPorts == nil }.map(\.node)
-    }
-    return answer
+    return GatewayPreviewAnswer(comparison: comparer.resultAmongAllHosts, teams: teams.sorted())
   }
 }

@@ -131,7 +131,7 @@ extension NodeServices {
       cluster: cluster, settings: settings, snapshots: snapshots, localWorkloads: workloads, localGateways: gateways)
   }
 
-  var gatewayPreview: GatewayPreview { GatewayPreview(cluster: cluster, snapshots: snapshots, gatewayProbe: gatewayProbe) }
+  var gatewayPreview: GatewayPreview { GatewayPreview(cluster: cluster, snapshots: snapshots) }
 
   var gatewayProbe: GatewayProbe { GatewayProbe(node: self) }
 

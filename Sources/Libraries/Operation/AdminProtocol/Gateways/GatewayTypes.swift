@@ -60,14 +60,13 @@ public struct GatewayPreviewAnswer: Codable, Sendable {
   public let comparison: GatewayComparison
   /// The namespaces of teams, except the namespace of the requested hosts.
   public let teams: [String]
-  /// The nodes that would not serve a new Gateway, because their version gives its port to an Istio Gateway. Remove this when
-  /// support for 0.3 ends.
-  public var olderNodes: [String] = []
+  /// Always empty. The command line of 0.6.0 requires the field.
+  private let olderNodes: [String]?
 
-  public init(comparison: GatewayComparison, teams: [String], olderNodes: [String] = []) {
+  public init(comparison: GatewayComparison, teams: [String]) {
     self.comparison = comparison
     self.teams = teams
-    self.olderNodes = olderNodes
+    olderNodes = []
   }
 }
 
@@ -101,12 +100,12 @@ public struct GatewayProbeResult: Codable, Sendable {
   public var status: Int?
   /// The gateway's name for `mesh-node allow`; set if the backend denied it because no rule allows it.
   public var unallowedCaller: String?
-  /// Nil from versions in which Istio's API and the Gateway API cannot share a port. Remove when support for 0.3 ends.
-  public var sharesPorts: Bool? = true
+  /// Always true. Without it, a node of 0.6.0 refuses to expose a host name at the port of an Istio Gateway.
+  private let sharesPorts: Bool?
 
   public init(
     node: String, serves: Bool = false, failedStep: Step? = nil, reason: String? = nil, status: Int? = nil,
-    unallowedCaller: String? = nil, sharesPorts: Bool? = true
+    unallowedCaller: String? = nil
   ) {
     self.node = node
     self.serves = serves
@@ -114,7 +113,7 @@ public struct GatewayProbeResult: Codable, Sendable {
     self.reason = reason
     self.status = status
     self.unallowedCaller = unallowedCaller
-    self.sharesPorts = sharesPorts
+    sharesPorts = true
   }
 }
 

@@ -249,6 +249,5 @@ extension ExposureChange {
   fileprivate var text: String {
     written.map(\.text).joined(separator: "---\n")
       + secrets.map { "# The \($0.key) is written, too, and not printed.\n" }.joined()
-      + obsolete.map { "# The \($0) is deleted.\n" }.joined()
   }
 }

@@ -9,7 +9,7 @@ struct ExposureWriter {
 
   private func preview(_ change: ExposureChange) throws -> GatewayPreviewAnswer {
     let request = GatewayPreviewRequest(
-      writing: Self.sources(change.written + change.secrets), deleting: change.obsolete + change.dropped, hosts: change.hosts,
+      writing: Self.sources(change.written + change.secrets), deleting: change.dropped, hosts: change.hosts,
       in: namespace)
     return try client.call(AdminAPI.previewGateways, request, timeout: .seconds(60))
   }
@@ -32,33 +32,16 @@ struct ExposureWriter {
   private static func judged(_ planned: ExposureChange, by answer: GatewayPreviewAnswer) -> ExposureChange {
     var change = planned
     change.judge(by: answer.comparison, teams: Set(answer.teams))
-    if !answer.olderNodes.isEmpty {
-      let nodes = answer.olderNodes.joined(separator: ", ")
-      change.refusals.append(
-        "the version on \(nodes) cannot serve this host name beside Istio's Gateways; finish the upgrade first")
-    }
     return change
   }
 
   /// Applies the change. The node refuses the writes if the configuration has changed since the dry run.
   ///
-  /// There are up to three steps, whose reports are merged into one: moving a host from Istio's objects to the Gateway API,
-  /// writing the objects, and deleting those that are no longer used.
+  /// It first writes the objects, and then deletes those that are no longer used. The two reports are merged into one.
   func carryOut(_ change: ExposureChange, at revision: UInt64, isDryRun: Bool = false) throws -> ApplyReport {
     var reports: [ApplyReport] = []
-    var expectedRevision = revision
-    let movesFromIstio = !change.bridge.isEmpty
-    if movesFromIstio {
-      // Make sure that the final objects would be accepted, before anything is changed.
-      _ = try apply(change.written + change.secrets, at: expectedRevision, isDryRun: true)
-      expectedRevision = try apply(change.bridge, at: expectedRevision, isDryRun: false).revision
-      var handover = try client.delete(change.obsolete, at: expectedRevision)
-      handover.findings = []
-      expectedRevision = handover.revision
-      reports.append(handover)
-    }
     if !change.written.isEmpty {
-      reports.append(try apply(change.written + change.secrets, at: expectedRevision, isDryRun: isDryRun))
+      reports.append(try apply(change.written + change.secrets, at: revision, isDryRun: isDryRun))
     }
     // A removal writes nothing, or only the Gateways that it closes.
     let isRemoval = change.written.allSatisfy { $0.key.kind == .kubernetesGateway }
@@ -66,7 +49,7 @@ struct ExposureWriter {
     if isRemoval, !reports.isEmpty { reports[0].findings = [] }
     // Unless it is a removal, a dry run skips the deletion, since it has not written the route that makes these objects unused.
     if !change.dropped.isEmpty, !isDryRun || isRemoval {
-      reports.append(try client.delete(change.dropped, at: reports.isEmpty ? expectedRevision : nil, dryRun: isDryRun))
+      reports.append(try client.delete(change.dropped, at: reports.isEmpty ? revision : nil, dryRun: isDryRun))
     }
     guard var report = reports.last else { throw CommandFailure("there is nothing to change") }
     report.changes = reports.flatMap(\.changes)
