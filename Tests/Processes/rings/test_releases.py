@@ -104,7 +104,7 @@ def test_a_version_without_workloads_gets_nothing_and_cannot_be_promoted(mesh):
     mesh.command("rollout", "start", "manual", "--to", "v9", node="n3")
     assert "v9 has no healthy endpoint" in eventually(lambda: (text := mesh.release("manual")["message"]) != "about to begin" and text, "a reason")
     assert "no healthy endpoint" in mesh.attempt("rollout", "promote", "manual").stderr
-    assert mesh.attempt("rollout", "status", "manual", "--wait", "--timeout", "1s").returncode == 1
+    assert mesh.attempt("rollout", "status", "manual", "--wait", "--timeout", "1s").returncode == 4
     mesh.command("rollout", "abort", "manual", node="n2")
     assert mesh.outcome("manual", 1)["message"].startswith("aborted by")
     assert set(mesh.counted("manual", since)) == {"v1"}
@@ -125,11 +125,12 @@ def test_status_tells_that_the_service_still_selects_the_failed_version(mesh):
     assert words in " ".join(mesh.command("status").split())
 
 
-def test_going_back_succeeds_after_a_failure_but_fails_a_release_under_way(mesh):
+def test_going_back_leaves_a_release_failed_and_fails_one_under_way(mesh):
     ended_from_files(mesh, "back")
     mesh.outcome("back", 1)
     mesh.apply(service("back", "v1"))
-    text = mesh.command("rollout", "status", "back", "--wait", node="n2")
+    mesh.outcome("back", 1, node="n2")
+    text = mesh.command("rollout", "status", "back", node="n2")
     assert "selects v1 again, after the release of v2 had failed" in text and "still selects" not in text
     mesh.apply(service("back", "v3"))
     eventually(lambda: "v3 has no healthy endpoint" in mesh.release("back")["message"], "the next release")
@@ -159,7 +160,7 @@ def test_a_wide_selector_gives_a_failed_version_no_requests(mesh):
     del wide["spec"]["selector"]["version"]
     mesh.apply(wide)
     mesh.command("rollout", "start", "wide", "--to", "v2")
-    wait = ("rollout", "status", "wide", "--wait", "--timeout", "1s", "--detailed-exit-code")
+    wait = ("rollout", "status", "wide", "--wait", "--timeout", "1s")
     assert mesh.attempt(*wait).returncode == 4
     mesh.command("rollout", "abort", "wide")
     assert [mesh.attempt(*wait, "--to", version).returncode for version in ("v2", "v3")] == [1, 4]
@@ -291,7 +292,7 @@ def test_a_promotion_is_undone_at_once(mesh, ended_releases):
     def promote():
         mesh.command("rollout", "start", "undone", "--to", "v2")
         revision = mesh.json("status")["revision"]
-        assert "not of v3" in refusal(mesh, "rollout", "promote", "undone", "--to", "v3")
+        assert "no release of v3" in refusal(mesh, "rollout", "promote", "undone", "--to", "v3")
         mesh.command("rollout", "promote", "undone", "--to", "v2")
         return str(revision)
 

@@ -13,22 +13,20 @@ extension Command {
         summary: "shift traffic to a new version step by step",
         discussion: """
           The new version gets a growing share of the requests. It is promoted at the end, or rolled back as soon as it fails
-          more often than the old version, or answers with more 3xx or 4xx. With --wait, the exit code is 0 after a promotion and 1 after a rollback.
+          more often than the old version, or answers with more 3xx or 4xx. With --wait, the exit code is 0 after a promotion,
+          1 after a rollback, and 4 if there is no verdict.
           """,
         examples: ["mesh-node rollout start reviews --to v2 --wait"],
         options: [
           "namespace", "wait", "timeout", "to", "from", "interval", "step-weight", "max-weight", "success-rate", "max-duration",
-          "min-workloads", "force", "detailed-exit-code",
+          "min-workloads", "force",
         ]),
       Subcommand(
         name: "status", scope: .cluster, operands: "[SERVICE]", isDefault: true,
         summary: "show the latest release of one service or of all",
-        discussion: """
-          With --wait, the exit code is 0 after a promotion and 1 after a rollback. It is also 0 for a failed release if the
-          Service has since been set back to the promoted version.
-          """,
+        discussion: "With --wait, the exit code is 0 after a promotion, 1 after a rollback, and 4 if there is no verdict.",
         examples: ["mesh-node rollout status reviews"],
-        options: ["namespace", "all-namespaces", "wait", "timeout", "to", "detailed-exit-code"]),
+        options: ["namespace", "all-namespaces", "wait", "timeout", "to"]),
       Subcommand(
         name: "promote", scope: .cluster, operands: "SERVICE", summary: "send all requests to the new version now",
         examples: ["mesh-node rollout promote reviews"], options: ["namespace", "to", "force"]),
@@ -44,8 +42,7 @@ extension Command {
       .value("namespace", short: "n", "NAMESPACE", "the namespace of the service (default: \(OptionDefault.namespace))"),
       .flag("all-namespaces", short: "A", "list the releases of all namespaces"),
       .flag("wait", "show the progress until the release ends"),
-      .value("timeout", "TIME", "stop waiting after this time, with exit code 1; the release continues"),
-      .flag("detailed-exit-code", "with --wait: exit with 4 if there is no verdict, so that 1 means a rollback"),
+      .value("timeout", "TIME", "stop waiting after this time, with exit code 4; the release continues"),
       .value("to", "VERSION", "the new version; other steps than start refuse a release of any other"),
       .flag("force", "take the step although it would leave calls without an endpoint"),
       .value(
@@ -68,7 +65,6 @@ extension Command {
     if let name = names.first, (try? DNSLabel(name)) == nil {
       throw UsageError("'\(name.prefix(80))' is not the name of a service; write the name alone, and its namespace with -n")
     }
-    if arguments.flag("detailed-exit-code"), !arguments.flag("wait") { throw UsageError("--detailed-exit-code needs --wait") }
     do {
       let command = try RolloutCommand(arguments)
       guard let name = names.first else { return try command.list() }
@@ -77,7 +73,7 @@ extension Command {
       case "status": return try await command.conclude(command.release(name, of: arguments.value("to")))
       default: return try command.end(name, verb)
       }
-    } catch let error where arguments.flag("detailed-exit-code") && !(error is UsageError) {
+    } catch let error where arguments.flag("wait") && !(error is UsageError) {
       let lines = "\(error)".split(separator: "\n").map { Terminal.clean(String($0)) }
       Terminal.errorLine(Terminal.styled("error: ", .red) + lines.joined(separator: "\n"))
       return .noVerdict
@@ -164,8 +160,6 @@ private struct RolloutCommand {
     request.to = arguments.value("to")
     request.force = arguments.flag("force")
     request.undo = verb == "undo"
-    // Check the version here, since nodes before 0.3.0 ignore it.
-    if let version = request.to { _ = try release(name, of: version) }
     let reply = try client.call(
       verb == "promote" ? AdminAPI.promoteRelease : AdminAPI.abortRelease, request, timeout: .seconds(60))
     try show(releaseAfterWarnings(reply), as: format, table: \.lines)
@@ -178,15 +172,8 @@ private struct RolloutCommand {
     try show(last, as: format, table: \.lines)
     guard arguments.flag("wait") else { return .done }
     if last.isUnderWay { throw CommandFailure("the time of --timeout is over; the release goes on") }
-    // With `--to`, the exit code tells a script whether that version was promoted.
-    if arguments.value("to") != nil || arguments.flag("detailed-exit-code") {
-      if last.canary == nil { throw CommandFailure("\(last.service) has had no release") }
-      return last.isFailed ? .failed : .done
-    }
-    // A failed release no longer counts once the Service selects the old version again.
-    // But a caller that has watched the release fail still gets the failure, even if the selector is reverted right away.
-    if last.isReverted == true, !first.isUnderWay { return .done }
-    return last.isFailed || last.phase == "Initializing" ? .failed : .done
+    if last.canary == nil { throw CommandFailure("\(last.service) has had no release") }
+    return last.isFailed ? .failed : .done
   }
 
   /// Polls the release until it ends or `--timeout` is over. Progress goes to standard error, so that `-o json` prints one document.
