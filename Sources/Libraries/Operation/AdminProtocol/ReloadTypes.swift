@@ -9,13 +9,13 @@ public struct ReloadRequest: Codable, Sendable {
 public struct ReloadReply: Codable, Sendable {
   public var previousProcess: Int32
   public var process: Int32
-  /// Nil from versions whose replaced process gets no configuration updates and exits after 15 minutes.
-  public var keepsConnections: Bool?
+  /// Always true. Without it, the command line of 0.6.0 says that the connections end in 15 minutes.
+  private let keepsConnections: Bool?
 
-  public init(previousProcess: Int32, process: Int32, keepsConnections: Bool? = nil) {
+  public init(previousProcess: Int32, process: Int32) {
     self.previousProcess = previousProcess
     self.process = process
-    self.keepsConnections = keepsConnections
+    keepsConnections = true
   }
 }
 
@@ -34,7 +34,7 @@ public struct NodeProcessInfo: Codable, Sendable {
 /// An earlier process of the node that still serves connections.
 public struct ReplacedProcessInfo: Codable, Sendable, Hashable {
   public var process: Int32
-  /// Nil, as are the connections, for a version that does not report.
+  /// Nil, as are the connections, until the process has reported.
   public var version: String?
   public var ageSeconds: Double
   public var connections: Int?

@@ -6,10 +6,9 @@ public struct LiveGuardFacts: Codable, Sendable {
   fileprivate let gateways: [ReferenceRules.Settings.Workload]
   fileprivate let hosts: Set<String>
   fileprivate let teams: Set<String>
-  /// Older versions do not report these three fields.
-  fileprivate let sites: [GatewaySite]?
+  fileprivate let sites: [GatewaySite]
   fileprivate let trustDomain: String?
-  fileprivate let stoppedHosts: Set<String>?
+  fileprivate let stoppedHosts: Set<String>
   /// The ages of the stored objects, by `Kind namespace/name`. Where objects compete, the oldest wins.
   let created: [String: UInt64]
 
@@ -54,9 +53,9 @@ enum GuardAnalysis {
     if let facts = input.guardFacts {
       settings.gateways = facts.gateways
       settings.registeredHosts = facts.hosts
-      settings.stoppedHosts = facts.stoppedHosts ?? []
+      settings.stoppedHosts = facts.stoppedHosts
       settings.teams = facts.teams
-      settings.gatewaySites = facts.sites ?? []
+      settings.gatewaySites = facts.sites
       settings.trustDomain = facts.trustDomain
     }
     for pod in input.pods {

@@ -149,7 +149,7 @@ extension AdminHandler where Node == NodeServices {
     AdminHandler(AdminAPI.process) { NodeProcessInfo(process: getpid(), resuming: await $0.node.control.isResuming) },
     AdminHandler(AdminAPI.reload) { call, request in
       let successor = try await call.node.control.prepareReload(drainSeconds: request.drainSeconds)
-      return ReloadReply(previousProcess: getpid(), process: successor, keepsConnections: true)
+      return ReloadReply(previousProcess: getpid(), process: successor)
     }.followed { await $0.control.beginReload() },
     AdminHandler(AdminAPI.followReload) { try await $0.node.replacedProcessFeed.answer($1, from: $0.exchange.peer) },
     AdminHandler(AdminAPI.openDashboard) {

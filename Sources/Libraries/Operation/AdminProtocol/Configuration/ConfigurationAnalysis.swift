@@ -21,13 +21,13 @@ public struct ConfigurationAnalysis {
     if let live {
       input.nodesOpenPorts = true
       input.guardFacts = live.guardFacts
-      input.isolatesTenants = live.isolatesTenants == true
-      input.use(credentialProblems: live.credentialProblems ?? [:])
+      input.isolatesTenants = live.isolatesTenants
+      input.use(credentialProblems: live.credentialProblems)
       for source in [ConfigSource(name: "", text: live.registry)] + stored { input.add(source) }
       let replaced = Set(changes.objects.map(\.key.description))
-      admissionFindings = (ChangeSet(stored).findings + (live.teamFindings ?? [])).filter { !replaced.contains($0.object) }
+      admissionFindings = (ChangeSet(stored).findings + live.teamFindings).filter { !replaced.contains($0.object) }
       // Use the compiler's findings only without files, since the files may fix them.
-      if files.isEmpty { compilerFindings = live.compilerFindings ?? [] }
+      if files.isEmpty { compilerFindings = live.compilerFindings }
     } else {
       input.addDefaultIngressGateway()
     }

@@ -70,29 +70,26 @@ public struct LiveConfiguration: Codable, Sendable {
   public var objects: String
   /// Registered workloads as Pods, and the Services that they imply.
   public var registry: String
-  /// Whether tenants are isolated; nil from older nodes.
-  public var isolatesTenants: Bool?
-  /// Certificate problems in Secrets, by `namespace/name`, reported here because `objects` omits Secret values. Nil from older
-  /// nodes.
-  public var credentialProblems: [String: String]?
-  /// The reachable application ports on this host, or on all hosts; nil from older nodes.
-  public var reachablePorts: [ReachablePort]?
-  /// Nil from nodes whose version does not check for shared service accounts.
-  public var sharedAccounts: [SharedAccount]?
+  public var isolatesTenants: Bool
+  /// Certificate problems in Secrets, by `namespace/name`, reported here because `objects` omits Secret values.
+  public var credentialProblems: [String: String]
+  /// The reachable application ports on this host, or on all hosts.
+  public var reachablePorts: [ReachablePort]
+  public var sharedAccounts: [SharedAccount]
   /// The nodes that did not report their ports.
-  public var missing: [MissingNode]?
-  /// Findings on objects that exceed a team's namespace or that this node ignores; nil from versions without teams.
-  public var teamFindings: [Finding]?
-  /// Nil from nodes whose version does not report these facts.
-  public var guardFacts: LiveGuardFacts?
-  /// Findings on configuration that this node's compiler skipped. This and the domain are nil from older nodes.
-  public var compilerFindings: [Finding]?
+  public var missing: [MissingNode]
+  /// Findings on objects that exceed a team's namespace or that this node ignores.
+  public var teamFindings: [Finding]
+  public var guardFacts: LiveGuardFacts
+  /// Findings on configuration that this node's compiler skipped.
+  public var compilerFindings: [Finding]
+  /// Nil while the node has no snapshot.
   public var domain: String?
 
   public init(
-    objects: String, registry: String, isolatesTenants: Bool? = nil, credentialProblems: [String: String]? = nil,
-    reachablePorts: [ReachablePort]? = nil, sharedAccounts: [SharedAccount]? = nil, missing: [MissingNode]? = nil,
-    teamFindings: [Finding]? = nil, guardFacts: LiveGuardFacts? = nil, compilerFindings: [Finding]? = nil, domain: String? = nil
+    objects: String, registry: String, isolatesTenants: Bool, credentialProblems: [String: String],
+    reachablePorts: [ReachablePort] = [], sharedAccounts: [SharedAccount] = [], missing: [MissingNode] = [],
+    teamFindings: [Finding], guardFacts: LiveGuardFacts, compilerFindings: [Finding], domain: String? = nil
   ) {
     self.objects = objects
     self.registry = registry
@@ -136,9 +133,9 @@ public struct ApplyRequest: Codable, Sendable {
   public var timeoutMilliseconds: Int
   /// Namespace of objects that name none.
   public var namespace: String
-  /// Whether to reject objects that specify another namespace; nil from older clients.
+  /// Whether to reject objects that specify another namespace.
   public var namespaceIsFixed: Bool?
-  /// Refuse the change if the configuration is at another revision. Nodes before 0.3.0 ignore it.
+  /// Refuse the change if the configuration is at another revision.
   public var expectedRevision: UInt64?
   public init(
     sources: [ConfigSource], dryRun: Bool, strict: Bool = false, wait: Bool, timeoutMilliseconds: Int, namespace: String,
@@ -160,14 +157,14 @@ public struct DeleteRequest: Codable, Sendable {
   /// Files whose objects are all deleted, as an alternative to `objects`.
   public var sources: [ConfigSource]
   public var namespace: String
-  /// Whether to reject objects in `sources` that specify another namespace; nil from older clients.
+  /// Whether to reject objects in `sources` that specify another namespace.
   public var namespaceIsFixed: Bool?
   public var dryRun: Bool
   /// Whether to skip objects that do not exist.
   public var ignoreNotFound: Bool
   public var wait: Bool
   public var timeoutMilliseconds: Int
-  /// Refuse the change if the configuration is at another revision. Nodes before 0.3.0 ignore it.
+  /// Refuse the change if the configuration is at another revision.
   public var expectedRevision: UInt64?
   public init(
     objects: [String], sources: [ConfigSource], namespace: String, namespaceIsFixed: Bool = false, dryRun: Bool = false,
@@ -234,7 +231,7 @@ public struct StoredObjectInfo: Codable, Sendable, Hashable {
   public var enforced: Bool
   /// Virtual addresses that the mesh gave to a ServiceEntry's hosts.
   public var addresses: [String]?
-  /// `metadata.generation`; nil from nodes that do not know it, and for kinds without one.
+  /// `metadata.generation`; nil for kinds without one.
   public var generation: Int?
 
   public init(

@@ -46,7 +46,7 @@ public struct KubernetesAccess: Codable, Sendable {
   public var expires: String
   /// The kubeconfig's id; nil if the cluster has not recorded it.
   public var id: String?
-  /// The team's namespaces. Nil from versions without teams, which ignore the requested namespaces.
+  /// The team's namespaces.
   public var namespaces: [String]?
   public var warning: String?
 

@@ -9,18 +9,16 @@ public struct AuthorityInfo: Codable, Sendable {
   public var roots: [String]
   /// The nodes that still have certificates from another CA.
   public var changing: [String]
-  /// Always empty. Clients of earlier releases require the field.
-  public var tooOld: [String] = []
+  /// Always empty. The command line of 0.6.0 requires the field.
+  private let tooOld: [String]?
 
-  public init(
-    source: String, subject: String, notAfter: String? = nil, roots: [String], changing: [String], tooOld: [String] = []
-  ) {
+  public init(source: String, subject: String, notAfter: String? = nil, roots: [String], changing: [String]) {
     self.source = source
     self.subject = subject
     self.notAfter = notAfter
     self.roots = roots
     self.changing = changing
-    self.tooOld = tooOld
+    tooOld = []
   }
 }
 
@@ -70,15 +68,15 @@ public struct TokenInfo: Codable, Sendable, Hashable {
   public var expires: String
   public var author: String
   public var joined: [String]
-  /// control or worker; absent in earlier versions.
-  public var nodeClass: String?
+  /// control or worker.
+  public var nodeClass: String
   /// The namespaces and service accounts granted to worker nodes that join with this token.
   public var allow: [String]?
   /// The only node name that may join with this token.
   public var node: String?
 
   public init(
-    id: String, state: String, usesLeft: Int, expires: String, author: String, joined: [String], nodeClass: String? = nil,
+    id: String, state: String, usesLeft: Int, expires: String, author: String, joined: [String], nodeClass: String,
     allow: [String]? = nil, node: String? = nil
   ) {
     self.id = id

@@ -25,14 +25,14 @@ public struct SuggestionAnswer: Codable, Sendable, Hashable {
   public var text: String
   public var policies: [PolicySuggestion.Policy]
   public var nodes: [RecordingNode]
-  /// The shared service accounts that the policies allow; nil from older nodes.
-  public var sharedAccounts: [SharedAccount]?
-  /// The calls made before their callers joined the mesh, which the policies do not allow; nil from older nodes.
-  public var earlier: [PolicyCheckAnswer.Line]?
+  /// The shared service accounts that the policies allow.
+  public var sharedAccounts: [SharedAccount]
+  /// The calls made before their callers joined the mesh, which the policies do not allow.
+  public var earlier: [PolicyCheckAnswer.Line]
 
   public init(
-    text: String, policies: [PolicySuggestion.Policy], nodes: [RecordingNode], sharedAccounts: [SharedAccount]? = nil,
-    earlier: [PolicyCheckAnswer.Line]? = nil
+    text: String, policies: [PolicySuggestion.Policy], nodes: [RecordingNode], sharedAccounts: [SharedAccount],
+    earlier: [PolicyCheckAnswer.Line]
   ) {
     self.text = text
     self.policies = policies
@@ -65,7 +65,7 @@ public struct PolicyCheckAnswer: Codable, Sendable, Hashable {
   /// Calls from before their callers were attached, which would be refused, and are counted nowhere else; nil without any.
   public var earlier: [Line]?
   public var nodes: [RecordingNode]
-  /// The shared service accounts among the allowed callers; nil from older nodes.
+  /// The shared service accounts among the allowed callers; nil in the report of a change.
   public var sharedAccounts: [SharedAccount]?
 
   public init(
@@ -94,14 +94,14 @@ public struct PolicyCheckAnswer: Codable, Sendable, Hashable {
     public var count: UInt64
     /// The deciding policy, or what would have to change for the call to be allowed.
     public var reason: String
-    /// The time of the latest call, in milliseconds since 1970; nil from nodes that do not report it.
-    public var last: UInt64?
+    /// The time of the latest call, in milliseconds since 1970.
+    public var last: UInt64
     /// The addresses of callers without an identity, where all are known.
     public var sources: [String]?
 
     public init(
       caller: String, namespace: String, workload: String, port: UInt16, protocol: String, method: String, path: String,
-      host: String, count: UInt64, reason: String, last: UInt64? = nil, sources: [String]? = nil
+      host: String, count: UInt64, reason: String, last: UInt64, sources: [String]? = nil
     ) {
       self.caller = caller
       self.namespace = namespace

@@ -12,15 +12,15 @@ public struct ReleaseInfo: Codable, Sendable, Equatable {
     public var failures: UInt64
     public var slow: UInt64
     /// Responses with 3xx and with 4xx that are no failures.
-    public var redirects: UInt64?
-    public var rejections: UInt64?
+    public var redirects: UInt64
+    public var rejections: UInt64
     /// The median time until the response began; nil without responses.
     public var p50Milliseconds: Double?
     public var p99Milliseconds: Double?
 
     public init(
       name: String, selector: [String: String], weight: Int, healthyWorkloads: Int, requests: UInt64, failures: UInt64,
-      slow: UInt64, redirects: UInt64? = nil, rejections: UInt64? = nil, p50Milliseconds: Double? = nil,
+      slow: UInt64, redirects: UInt64, rejections: UInt64, p50Milliseconds: Double? = nil,
       p99Milliseconds: Double? = nil
     ) {
       self.name = name

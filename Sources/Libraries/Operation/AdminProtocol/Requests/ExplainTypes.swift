@@ -47,7 +47,7 @@ public struct ExplainAnswer: Codable, Sendable {
   public var explanation: Explanation
   /// Rules that were written for the host and are not in force, and why.
   public var notes: [String]
-  /// The identity that the request was explained for, where one was asked for; nil from nodes of earlier versions.
+  /// The identity that the request was explained for, where one was asked for.
   public var caller: String?
   /// The node that holds the gateway's VIP, if it has one.
   public var movingAddress: String?

@@ -99,10 +99,10 @@ public struct PastRequestAnswer: Codable, Sendable, Hashable {
 public struct LatestRequestsAnswer: Codable, Sendable, Hashable {
   public var requests: [RequestLine]
   public var missing: [MissingNode]
-  /// Includes refusals without a request id: connections and unparsable input. Nil from nodes that do not count them.
-  public var refusals: [RefusalInfo]?
+  /// Includes refusals without a request id: connections and unparsable input.
+  public var refusals: [RefusalInfo]
 
-  public init(requests: [RequestLine], missing: [MissingNode], refusals: [RefusalInfo]? = nil) {
+  public init(requests: [RequestLine], missing: [MissingNode], refusals: [RefusalInfo]) {
     self.requests = requests
     self.missing = missing
     self.refusals = refusals

@@ -27,8 +27,8 @@ public struct MemberInfo: Codable, Sendable, Hashable {
   public var health: MemberHealthInfo?
   /// The state requested by an operator, if any: draining, leaving or gone.
   public var posture: String?
-  /// `control` or `worker`; nil from older nodes.
-  public var nodeClass: String?
+  /// `control` or `worker`.
+  public var nodeClass: String
   /// The grant of a worker node: `NAMESPACE[/ACCOUNT]`.
   public var allow: [String]?
   /// True while its host is in maintenance, otherwise nil.
@@ -39,7 +39,7 @@ public struct MemberInfo: Codable, Sendable, Hashable {
   public init(
     name: String, address: String, secondAddress: String? = nil, state: String, incarnation: UInt64, locality: String,
     since: Double, consensus: String, roles: [String], workloads: Int, revision: UInt64? = nil, gateway: Bool, isLocal: Bool,
-    health: MemberHealthInfo? = nil, posture: String? = nil, nodeClass: String? = nil, allow: [String]? = nil,
+    health: MemberHealthInfo? = nil, posture: String? = nil, nodeClass: String, allow: [String]? = nil,
     maintenance: Bool? = nil, version: String? = nil
   ) {
     self.name = name
@@ -87,16 +87,16 @@ public struct RoleInfo: Codable, Sendable, Hashable {
   public var holderPosture: String?
   public var assignedAt: String?
   public var reason: String
-  /// Whether a leader confirms the holder, as far as the answering node knows. Nodes of 0.5.0 send neither this nor `hasLeader`.
-  public var isConfirmed: Bool?
+  /// Whether a leader confirms the holder, as far as the answering node knows.
+  public var isConfirmed: Bool
   /// False if the answering node knows no leader with a quorum, so that the holder is only the last one that it knows.
-  public var hasLeader: Bool?
+  public var hasLeader: Bool
   /// The role's latest assignments, newest first; nil unless the query asks for them.
   public var moves: [RoleMove]?
 
   public init(
     role: String, holder: String? = nil, epoch: UInt64, holderState: String, holderPosture: String? = nil,
-    assignedAt: String? = nil, reason: String, isConfirmed: Bool? = nil, hasLeader: Bool? = nil, moves: [RoleMove]? = nil
+    assignedAt: String? = nil, reason: String, isConfirmed: Bool, hasLeader: Bool, moves: [RoleMove]? = nil
   ) {
     self.role = role
     self.holder = holder
@@ -113,7 +113,7 @@ public struct RoleInfo: Codable, Sendable, Hashable {
   /// The holder's state in tables.
   public var shownHolderState: String {
     let shown = MemberState.shown(holderState, posture: holderPosture)
-    return isConfirmed == false && shown == "alive" ? "unconfirmed" : shown
+    return !isConfirmed && shown == "alive" ? "unconfirmed" : shown
   }
 }
 
@@ -128,61 +128,58 @@ public struct NodeStatus: Codable, Sendable, Hashable {
   public var ready: Bool
   /// The reasons why the node is not ready, and problems that do not stop it.
   public var notes: [String]
-  /// The notes as problems with codes; nil from nodes whose version has no codes.
-  public var problems: [Problem]?
+  /// The notes as problems with codes.
+  public var problems: [Problem]
   public var consensus: ConsensusInfo
   public var revision: UInt64
   public var servedRevision: UInt64
   public var registryDigest: String
   public var trustBundleVersion: UInt64
-  /// Nil while the node does not have the join secret, and from older nodes.
+  /// Nil while the node does not have the join secret.
   public var joinSecretFile: String?
   public var members: MemberCount
-  /// The nodes in `members.left` that have not left permanently; nil from nodes that do not report them.
-  public var stoppedNodes: [String]?
+  /// The nodes in `members.left` that have not left permanently.
+  public var stoppedNodes: [String]
   /// Expected nodes that this one has not heard of since it started, which `members` does not count.
-  public var unseenNodes: [String]?
+  public var unseenNodes: [String]
   /// The voters that a new cluster needs before it can bootstrap; nil once it has.
   public var waitingFor: [String]?
   public var listeners: [ListenerInfo]
-  /// The first certificate of each kind to expire; nil from nodes that do not report them.
-  public var certificates: [CertificateInfo]?
+  /// The first certificate of each kind to expire.
+  public var certificates: [CertificateInfo]
   public var requests: RequestCount
   public var links: [LinkInfo]
   /// Accepted objects that are not in force, each with the reason.
   public var notEnforced: [String]
-  /// Stored objects that are meant to restrict access and do not, each with the remedy; nil from nodes that do not say.
-  public var openGuards: [String]?
-  /// nil from nodes that serve no xDS.
-  public var xdsClients: [XDSClientStatus]?
-  /// Nil from nodes that know no gateway VIPs.
-  public var movingAddresses: [VIPOwnership]?
+  /// Stored objects that are meant to restrict access and do not, each with the remedy.
+  public var openGuards: [String]
+  public var xdsClients: [XDSClientStatus]
+  public var movingAddresses: [VIPOwnership]
   /// As in `MemberInfo`.
-  public var nodeClass: String?
+  public var nodeClass: String
   public var allow: [String]?
-  /// nil from nodes that cannot be hardened.
-  public var hardened: Bool?
+  public var hardened: Bool
   /// The oldest first.
-  public var replacedProcesses: [ReplacedProcessInfo]?
+  public var replacedProcesses: [ReplacedProcessInfo]
   /// By floating address, the node that holds it.
   public var floatingAddresses: [String: String]?
   /// This host's systemd units that are attached to the mesh but not running.
-  public var stoppedUnits: [StoppedUnitInfo]?
+  public var stoppedUnits: [StoppedUnitInfo]
   /// The connections that detached workloads still have through this node.
-  public var leftoverConnections: Int?
+  public var leftoverConnections: Int
   /// This host's systemd services that have not been restarted since they were detached from the mesh.
-  public var unitsToRestart: [String]?
+  public var unitsToRestart: [String]
 
   public init(
     cluster: String, node: String, version: String, address: String, secondAddress: String? = nil, uptimeSeconds: Double,
-    ready: Bool, notes: [String], problems: [Problem]? = nil, consensus: ConsensusInfo, revision: UInt64,
+    ready: Bool, notes: [String], problems: [Problem], consensus: ConsensusInfo, revision: UInt64,
     servedRevision: UInt64, registryDigest: String, trustBundleVersion: UInt64, joinSecretFile: String? = nil,
-    members: MemberCount, stoppedNodes: [String]? = nil, unseenNodes: [String]? = nil, waitingFor: [String]? = nil,
-    listeners: [ListenerInfo], certificates: [CertificateInfo]? = nil, requests: RequestCount, links: [LinkInfo],
-    notEnforced: [String], openGuards: [String]? = nil, xdsClients: [XDSClientStatus]? = nil,
-    movingAddresses: [VIPOwnership]? = nil, nodeClass: String? = nil, allow: [String]? = nil, hardened: Bool? = nil,
-    replacedProcesses: [ReplacedProcessInfo]? = nil, floatingAddresses: [String: String]? = nil,
-    stoppedUnits: [StoppedUnitInfo]? = nil, leftoverConnections: Int? = nil, unitsToRestart: [String]? = nil
+    members: MemberCount, stoppedNodes: [String], unseenNodes: [String], waitingFor: [String]? = nil,
+    listeners: [ListenerInfo], certificates: [CertificateInfo], requests: RequestCount, links: [LinkInfo],
+    notEnforced: [String], openGuards: [String], xdsClients: [XDSClientStatus],
+    movingAddresses: [VIPOwnership], nodeClass: String, allow: [String]? = nil, hardened: Bool,
+    replacedProcesses: [ReplacedProcessInfo], floatingAddresses: [String: String]? = nil,
+    stoppedUnits: [StoppedUnitInfo], leftoverConnections: Int, unitsToRestart: [String]
   ) {
     self.cluster = cluster
     self.node = node
@@ -350,9 +347,9 @@ public struct VersionInfo: Codable, Sendable, Hashable {
   public var swift: String
   public var openSSL: String
   public var sqlite: String
-  /// The data formats that the program reads; nil from nodes that do not say.
-  public var dataFormatMinimum: UInt16?
-  public var dataFormatMaximum: UInt16?
+  /// The data formats that the program reads.
+  public var dataFormatMinimum: UInt16
+  public var dataFormatMaximum: UInt16
 
   public init(
     version: String, protocolMinimum: UInt32, protocolMaximum: UInt32, swift: String, openSSL: String, sqlite: String,

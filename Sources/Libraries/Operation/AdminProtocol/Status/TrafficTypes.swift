@@ -6,14 +6,14 @@ public struct TrafficInfo: Codable, Sendable, Hashable {
   public var edges: [EdgeTraffic]
   /// Live nodes whose numbers are missing, each with the reason.
   public var missing: [String: String]
-  /// The calls that the mesh refused; nil from older nodes.
-  public var refusals: [RefusalInfo]?
+  /// The calls that the mesh refused.
+  public var refusals: [RefusalInfo]
   /// The first warning of `analyze` about each object; nil where that would take too long.
   public var findings: [FindingInfo]?
 
   public init(
     problems: [ProblemInfo], services: [ServiceTraffic], edges: [EdgeTraffic], missing: [String: String],
-    refusals: [RefusalInfo]? = nil, findings: [FindingInfo]? = nil
+    refusals: [RefusalInfo], findings: [FindingInfo]? = nil
   ) {
     self.problems = problems
     self.services = services
@@ -59,8 +59,8 @@ public struct ProblemInfo: Codable, Sendable, Hashable {
   public var message: String
   /// `namespace/name`
   public var service: String?
-  /// The problem code, as in the `mesh_problems` metric; nil from older nodes.
-  public var code: String?
+  /// The problem code, as in the `mesh_problems` metric.
+  public var code: String
   /// Nil where the message says what to do.
   public var remedy: String?
   /// The problems that follow from this one; nil without any.
@@ -71,7 +71,7 @@ public struct ProblemInfo: Codable, Sendable, Hashable {
   public var unjudged: [String]?
 
   public init(
-    level: String, since: String, message: String, service: String? = nil, code: String? = nil, remedy: String? = nil,
+    level: String, since: String, message: String, service: String? = nil, code: String, remedy: String? = nil,
     consequences: [ProblemInfo]? = nil, nodes: [String]? = nil, unjudged: [String]? = nil
   ) {
     self.level = level
@@ -100,17 +100,17 @@ public struct ServiceTraffic: Codable, Sendable, Hashable {
   public var p99Milliseconds: Double?
   public var endpointsUp: Int
   public var endpoints: Int
-  /// Over the last minute. This and `attemptsPerSecond` are nil from nodes that do not count them.
-  public var clientErrorPercent: Double?
+  /// Over the last minute.
+  public var clientErrorPercent: Double
   /// Requests and their retries.
-  public var attemptsPerSecond: Double?
+  public var attemptsPerSecond: Double
   /// The cluster member whose host address this name is, if any.
   public var node: String?
 
   public init(
     namespace: String, name: String, kind: String, state: String, requestsPerSecond: Double, failedPercent: Double,
     p50Milliseconds: Double? = nil, p99Milliseconds: Double? = nil, endpointsUp: Int, endpoints: Int,
-    clientErrorPercent: Double? = nil, attemptsPerSecond: Double? = nil, node: String? = nil
+    clientErrorPercent: Double, attemptsPerSecond: Double, node: String? = nil
   ) {
     self.namespace = namespace
     self.name = name
@@ -143,10 +143,10 @@ public struct EdgeTraffic: Codable, Sendable, Hashable {
   public var p99Milliseconds: Double?
   /// False where some of it travels without the mesh's mutual TLS.
   public var mutualTLS: Bool
-  /// Over the last minute. This and `attemptsPerSecond` are nil from nodes that do not count them.
-  public var clientErrorPercent: Double?
+  /// Over the last minute.
+  public var clientErrorPercent: Double
   /// Requests and their retries.
-  public var attemptsPerSecond: Double?
+  public var attemptsPerSecond: Double
   /// Set if that end of the edge is the host address of a cluster member, and names the member.
   public var sourceNode: String?
   public var destinationNode: String?
@@ -154,7 +154,7 @@ public struct EdgeTraffic: Codable, Sendable, Hashable {
   public init(
     sourceNamespace: String, source: String, destinationNamespace: String, destination: String, state: String,
     requestsPerSecond: Double, failedPercent: Double, p50Milliseconds: Double? = nil, p99Milliseconds: Double? = nil,
-    mutualTLS: Bool, clientErrorPercent: Double? = nil, attemptsPerSecond: Double? = nil, sourceNode: String? = nil,
+    mutualTLS: Bool, clientErrorPercent: Double, attemptsPerSecond: Double, sourceNode: String? = nil,
     destinationNode: String? = nil
   ) {
     self.sourceNamespace = sourceNamespace

@@ -25,19 +25,14 @@ public struct TrialReport: Codable, Sendable {
   public var nodes: [String] = []
   /// Describes the affected caller-service pairs that no trial node has seen recently.
   public var uncovered: String?
-  /// nil for a dry run, where nothing would change, and with `waitsFor`.
+  /// nil for a dry run, and where nothing would change.
   public var trial: TrialInfo?
-  /// Why the trial cannot start yet; the client retries. Only 0.3.0 sends this, so remove it when support for 0.3 ends.
-  public var waitsFor: String?
 
-  public init(
-    change: ApplyReport? = nil, nodes: [String] = [], uncovered: String? = nil, trial: TrialInfo? = nil, waitsFor: String? = nil
-  ) {
+  public init(change: ApplyReport? = nil, nodes: [String] = [], uncovered: String? = nil, trial: TrialInfo? = nil) {
     self.change = change
     self.nodes = nodes
     self.uncovered = uncovered
     self.trial = trial
-    self.waitsFor = waitsFor
   }
 }
 
@@ -60,8 +55,8 @@ public struct TrialInfo: Codable, Sendable, Hashable {
   public var revision: UInt64?
   /// The live nodes that do not yet serve `revision`. Set only if the client waited for it.
   public var lagging: [String]?
-  /// Whether the trial was dropped because requests failed; nil from older nodes.
-  public var blamesRequests: Bool?
+  /// Whether the trial was dropped because requests failed.
+  public var blamesRequests: Bool
 
   public var isRunning: Bool { phase == "\(TrialStatus.Phase.running)" }
 

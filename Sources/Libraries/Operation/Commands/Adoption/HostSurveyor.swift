@@ -58,7 +58,7 @@ struct HostSurveyor {
     }
     let nodeInterface = all.first { $0.address == nodeAddress }?.name
     found.formUnion(all.filter { $0.name == nodeInterface && !$0.address.isV6 && !$0.address.isLoopback }.map(\.address))
-    return found.subtracting((try client.call(AdminAPI.status).movingAddresses ?? []).compactMap { IPAddress($0.address) })
+    return found.subtracting(try client.call(AdminAPI.status).movingAddresses.compactMap { IPAddress($0.address) })
   }
 
   private func addMesh(to survey: inout HostSurvey) throws {

@@ -66,8 +66,8 @@ struct Detachment {
 
   private var openConnections: [String] {
     guard let status = try? client?.call(AdminAPI.status) else { return [] }
-    let replaced = (status.replacedProcesses ?? []).compactMap(\.connections).reduce(0, +)
-    let count = (status.leftoverConnections ?? 0) + replaced
+    let replaced = status.replacedProcesses.compactMap(\.connections).reduce(0, +)
+    let count = status.leftoverConnections + replaced
     guard count > 0 else { return [] }
     let part = replaced > 0 ? ", \(replaced) of them in replaced processes" : ""
     return [

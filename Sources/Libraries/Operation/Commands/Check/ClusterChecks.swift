@@ -8,15 +8,18 @@ enum ClusterChecks {
   /// - Parameter others: the node's earlier results. A warning there that the node is unreachable is replaced by an error.
   static func added(to others: [CheckResult], _ client: AdminClient, _ status: NodeStatus) -> [CheckResult] {
     var results = others
-    // Ignore errors, since older nodes lack this admin endpoint.
-    let found = try? client.call(AdminAPI.reachability)
-    if let problem = found?.problem {
-      results.removeAll { $0.code == Problem.Code.nodeUnreachable.rawValue && $0.finding == problem }
-      results.append(
-        CheckResult.error(.peers, problem, why: "the other nodes take its workloads for healthy", fix: nil).coded(
-          .nodeUnreachable))
-    } else if let nodes = found?.reachedFrom, !nodes.isEmpty {
-      results.append(.ok(.peers, "this node is reached from \(nodes.joined(separator: ", "))"))
+    do {
+      let found = try client.call(AdminAPI.reachability)
+      if let problem = found.problem {
+        results.removeAll { $0.code == Problem.Code.nodeUnreachable.rawValue && $0.finding == problem }
+        results.append(
+          CheckResult.error(.peers, problem, why: "the other nodes take its workloads for healthy", fix: nil).coded(
+            .nodeUnreachable))
+      } else if !found.reachedFrom.isEmpty {
+        results.append(.ok(.peers, "this node is reached from \(found.reachedFrom.joined(separator: ", "))"))
+      }
+    } catch {
+      results.append(.skipped(.peers, "it is unknown whether the other nodes reach this one: \(error)", fix: "check again"))
     }
     // A disconnected site is already reported in the node's notes.
     for site in (try? client.call(AdminAPI.sites))?.sites ?? [] where site.relation != "guest" {

@@ -4,8 +4,10 @@ import AdminProtocol
 enum HardeningChecks {
   /// - Parameter others: the node's earlier results. An object that they already report is not reported again.
   static func added(to others: [CheckResult], _ client: AdminClient) -> [CheckResult] {
-    // Ignore errors, since older nodes lack this admin endpoint.
-    guard let report = try? client.call(AdminAPI.hardening, query: "scope=node") else { return others }
+    let report: HardeningReport
+    do { report = try client.call(AdminAPI.hardening, query: "scope=node") } catch {
+      return others + [.skipped(.rights, "it is unknown whether the cluster is hardened: \(error)", fix: "check again")]
+    }
     let state: CheckResult =
       report.hardened
       ? .ok(.rights, "the cluster is hardened")

@@ -12,7 +12,7 @@ enum NodeChecks {
   static func all(_ client: AdminClient, of node: ClusterFile.Node, ports: MeshPorts) throws -> [CheckResult] {
     let status = try client.call(AdminAPI.status)
     // To a node that is not a member, all others look dead, and the remedies for that would do harm.
-    if ProblemChecks.problems(of: status).contains(where: { $0.code == .notAMember }) {
+    if status.problems.contains(where: { $0.code == .notAMember }) {
       return [readiness(status)] + ProblemChecks.ofNode(status)
     }
     let awaited = status.waitingFor ?? []
@@ -25,7 +25,7 @@ enum NodeChecks {
     let mask = capabilityMask(client)
     var results = [readiness(status), leader(status), version(status), mask.map(capabilities)].compactMap(\.self)
     results += gatewayVIPs(status, capabilities: mask) + replacedProcesses(status) + ReplacedProgramCheck.results
-    results += ProblemChecks.ofNode(status) + guards(status) + listeners(status) + (status.certificates ?? []).map(certificate)
+    results += ProblemChecks.ofNode(status) + guards(status) + listeners(status) + status.certificates.map(certificate)
     results +=
       membership(others, hasQuorum: status.consensus.leader != nil) + versions(of: others, comparedTo: status.version)
     return ProblemChecks.addingMesh(to: ClusterChecks.added(to: results, client, status), client, status)
@@ -39,7 +39,7 @@ enum NodeChecks {
 
   private static func leader(_ status: NodeStatus) -> CheckResult {
     let voters = status.consensus.voters.joined(separator: ", ")
-    let problems = ProblemChecks.problems(of: status)
+    let problems = status.problems
     let outage = problems.first { $0.code == .noQuorum }
     if let leader = status.consensus.leader, outage == nil { return .ok(.node, "\(leader) leads the voters \(voters)") }
     let refusal = problems.first { $0.code == .nodeRefused }
@@ -84,11 +84,11 @@ enum NodeChecks {
   }
 
   private static func gatewayVIPs(_ status: NodeStatus, capabilities mask: UInt64?) -> [CheckResult] {
-    (status.movingAddresses ?? []).compactMap { holding in
+    status.movingAddresses.compactMap { holding in
       // An obstacle reads `NODE: reason`.
       if let localObstacle = holding.obstacles.first(where: { $0.hasPrefix("\(status.node): ") }) {
         let needed = netAdminCapability | netRawCapability
-        let lacksRights = status.problems?.contains { $0.code == .missingPrivileges } ?? localObstacle.contains("CAP_NET")
+        let lacksRights = status.problems.contains { $0.code == .missingPrivileges }
         let hasCapabilities: Bool = mask.map { $0 & needed == needed } == true
         let grant = hasCapabilities ? "" : "AmbientCapabilities=CAP_NET_ADMIN CAP_NET_RAW and "
         let fix =
@@ -111,7 +111,7 @@ enum NodeChecks {
 
   /// A replaced process that cannot follow changes is also reported among the node's problems.
   private static func replacedProcesses(_ status: NodeStatus) -> [CheckResult] {
-    let all = status.replacedProcesses ?? []
+    let all = status.replacedProcesses
     let results: [CheckResult] = all.map { one in
       if let seconds = one.endsInSeconds {
         return .warning(.node, "\(one.words) ends within \(age(seconds))", why: "that cuts its connections")
@@ -137,7 +137,7 @@ enum NodeChecks {
   }
 
   private static func guards(_ status: NodeStatus) -> [CheckResult] {
-    (status.openGuards ?? []).map {
+    status.openGuards.map {
       CheckResult.error(
         .node, $0, why: "callers that it is meant to keep out get in", fix: "apply what replaces it, then remove it"
       ).coded(.openGuard)

@@ -5,19 +5,9 @@ import Problems
 
 /// The problems that the node and the mesh know of, as lines of `check`.
 enum ProblemChecks {
-  /// Nodes of earlier versions report only messages, without problem codes.
-  static func problems(of status: NodeStatus) -> [Problem] {
-    let beginnings: [(String, Problem.Code)] = [
-      ("this node is no member", .notAMember), ("the clock of", .clockSkew), ("gossip by UDP", .gossipFailure),
-      ("\(status.node) cannot be reached from", .nodeUnreachable),
-    ]
-    return status.problems
-      ?? status.notes.map { note in Problem(beginnings.first { note.hasPrefix($0.0) }?.1 ?? .other, note, severity: .warning) }
-  }
-
   /// Only problems that break calls at this node fail the check. Ports and access controls are checked separately.
   static func ofNode(_ status: NodeStatus) -> [CheckResult] {
-    let current = problems(of: status).filter { !FirewallChecks.refutes($0) }
+    let current = status.problems.filter { !FirewallChecks.refutes($0) }
     let results = current.filter { ![.openGuard, .missingPrivileges].contains($0.code) }.map { problem in
       var line = result(problem)
       if problem.code == .strangerOnPort { line.consequence = strangers(at: status) }
@@ -43,8 +33,9 @@ enum ProblemChecks {
     let matchedByCode = Set(
       [Problem.Code.noQuorum, .nodeDown, .nodeRefused, .nodeLagging, .singleVoter, .openGuard].map(\.rawValue))
     let notYetListed = problems.filter { problem in
-      guard let code = problem.code else { return false }
-      return !results.contains { $0.code == code && (matchedByCode.contains(code) || problem.message.hasSuffix($0.finding)) }
+      !results.contains {
+        $0.code == problem.code && (matchedByCode.contains(problem.code) || problem.message.hasSuffix($0.finding))
+      }
     }
     let isSkewed = notYetListed.contains { $0.code == Problem.Code.clockSkew.rawValue }
     var kept = results
@@ -55,7 +46,7 @@ enum ProblemChecks {
 
   /// Names the other processes that hold the ports. The node cannot, since only root sees other users' processes.
   private static func strangers(at status: NodeStatus) -> String {
-    let ports = Set((status.stoppedUnits ?? []).flatMap(\.ports))
+    let ports = Set(status.stoppedUnits.flatMap(\.ports))
     let found = Dictionary(
       grouping: ProcessSockets.all.filter {
         $0.tcp.contains { $0.state == .listening && $0.local.port.map(ports.contains) == true }

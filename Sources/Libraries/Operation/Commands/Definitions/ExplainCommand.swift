@@ -53,9 +53,6 @@ extension Command {
       token: try arguments.value("token").map(TokenArgument.bearer))
     request.gatewayAddress = arguments.value("gateway-address").map(AddressForm.canonical)
     let answer = try AdminClient(arguments).call(AdminAPI.explain, request)
-    if caller != nil, answer.caller == nil {
-      throw CommandFailure("the node runs an earlier version, which does not know --as")
-    }
     try show(answer, as: arguments.format) { answer in
       answer.text.split(separator: "\n").map { Terminal.clean(String($0)) }
         + (answer.movingAddress.map { ["address       \(Terminal.clean($0))"] } ?? [])

@@ -134,7 +134,7 @@ func roleLines(_ roles: [RoleInfo], withMoves: Bool) -> [String] {
     moves.row(move.time, role, move.from ?? "", move.to ?? "", "\(move.epoch)", move.reason)
   }
   let note = "this node knows no leader with a quorum, so these holders are only the last that it knows; see: mesh-node status"
-  let isStale = roles.contains { $0.hasLeader == false }
+  let isStale = roles.contains { !$0.hasLeader }
   var lines = table.lines
   if isStale { lines += [""] + Terminal.wrapped(note) }
   if withMoves, !moves.isEmpty { lines += [""] + moves.lines }
@@ -185,13 +185,13 @@ func statusLines(_ status: NodeStatus) -> [String] {
     "  revision     \(status.servedRevision) served, \(status.revision) known",
     "  registry     digest \(status.registryDigest)",
     "  trust        bundle version \(status.trustBundleVersion)",
-    "  hardened     \(status.hardened == true ? "yes" : "no; see: mesh-node cluster harden")",
-    "  certificates \((status.certificates ?? []).map { "\($0.kind) until \($0.notAfter)" }.joined(separator: ", "))",
+    "  hardened     \(status.hardened ? "yes" : "no; see: mesh-node cluster harden")",
+    "  certificates \(status.certificates.map { "\($0.kind) until \($0.notAfter)" }.joined(separator: ", "))",
     "  members      \(memberCounts(status))",
     "  requests     \(status.requests.total) total, \(status.requests.serverErrors) server errors, \(status.requests.active) active",
   ]
   if let allow = status.allow { lines.insert("  class        worker node for \(allow.joined(separator: ", "))", at: 2) }
-  for open in status.openGuards ?? [] { lines.append("  \(Terminal.styled("error", .red))        \(Terminal.clean(open))") }
+  for open in status.openGuards { lines.append("  \(Terminal.styled("error", .red))        \(Terminal.clean(open))") }
   for note in status.notes { lines.append("  \(Terminal.styled("note", .yellow))         \(Terminal.clean(note))") }
   var listeners = Table("LISTENER", "ADDRESS", "SERVES")
   for listener in status.listeners {
@@ -205,9 +205,9 @@ func statusLines(_ status: NodeStatus) -> [String] {
     }
     lines += [""] + links.lines
   }
-  lines += gatewayVIPLines(status.movingAddresses ?? [])
+  lines += gatewayVIPLines(status.movingAddresses)
   lines += lastingConnectionLines(status)
-  lines += xdsClientLines(status.xdsClients ?? [])
+  lines += xdsClientLines(status.xdsClients)
   if !status.notEnforced.isEmpty {
     let shown = 20
     lines += ["", "Accepted, not enforced:"] + status.notEnforced.prefix(shown).map { "  \(Terminal.clean($0))" }

@@ -144,10 +144,6 @@ private struct Kubeconfig {
     request.needsRecord = arguments.flag("record")
     self.request = request
     access = try client.call(AdminAPI.kubernetesAccess, request, timeout: .seconds(60))
-    let needsRecord = !namespaces.isEmpty || arguments.flag("record")
-    guard !needsRecord || access.id != nil else {
-      throw CommandFailure("\(client.node) runs a version that knows neither teams nor records; upgrade all nodes first")
-    }
     if let warning = access.warning { Terminal.errorLine("warning: \(warning)") }
   }
 

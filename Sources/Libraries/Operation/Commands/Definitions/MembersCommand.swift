@@ -99,9 +99,9 @@ func memberLines(_ members: [MemberInfo], isWide: Bool = false) -> [String] {
 /// The member counts as `status` prints them.
 func memberCounts(_ status: NodeStatus) -> String {
   let members = status.members
-  let stopped = status.stoppedNodes?.count ?? members.left
+  let stopped = status.stoppedNodes.count
   // `members.left` includes the nodes that were only stopped.
-  let shownUnlessZero = [(members.left - stopped, "left"), (status.unseenNodes?.count ?? 0, MemberInfo.unseen)]
+  let shownUnlessZero = [(members.left - stopped, "left"), (status.unseenNodes.count, MemberInfo.unseen)]
   let alwaysShown = [(members.alive, "alive"), (members.suspect, "suspect"), (members.dead, "dead"), (stopped, "stopped")]
   let counts = alwaysShown + shownUnlessZero.filter { $0.0 > 0 }
   return counts.map { "\($0.0) \($0.1)" }.joined(separator: ", ")

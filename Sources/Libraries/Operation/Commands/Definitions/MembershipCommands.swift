@@ -54,7 +54,6 @@ extension Command {
         ttlSeconds: UInt64(max(0, (try arguments.duration("ttl") ?? OptionDefault.tokenLifetime).inSeconds)),
         uses: UInt32(try arguments.number("uses", in: 1...1000) ?? OptionDefault.tokenUses), allow: allow.isEmpty ? nil : allow,
         node: workerName)
-      // Worker tokens use a separate endpoint, since an older node would ignore the grant and issue a control node's token.
       let route = allow.isEmpty ? AdminAPI.createToken : AdminAPI.createWorkerToken
       let reply = try client.call(route, request, timeout: .seconds(30))
       if let revoked = reply.revoked {
@@ -206,7 +205,7 @@ func tokenLines(_ tokens: [TokenInfo]) -> [String] {
   for token in tokens {
     table.row(
       token.id, token.state, "\(token.usesLeft)", token.expires, token.author,
-      (token.nodeClass ?? "control") + (token.node.map { " \($0)" } ?? ""), token.allow?.joined(separator: ",") ?? "all",
+      token.nodeClass + (token.node.map { " \($0)" } ?? ""), token.allow?.joined(separator: ",") ?? "all",
       token.joined.joined(separator: ","))
   }
   return table.isEmpty ? ["No tokens. Make one with: mesh-node token create"] : table.lines

@@ -61,20 +61,15 @@ extension Command {
   ) { arguments in
     let namespace = arguments.namespaceFilter.map { "&namespace=\(queryEscaped($0))" } ?? ""
     let client = try AdminClient(arguments)
-    func objects(as form: String) throws -> [StoredObjectInfo] {
-      try client.objects("form=\(form)\(namespace)").filter { !arguments.flag("without-secrets") || $0.objectKind != .secret }
-    }
     if try arguments.format == .json {
-      Terminal.line(jsonList(of: try objects(as: "json").map { harmless(json: $0.json) }))
+      let objects = try client.objects("form=json\(namespace)").filter {
+        !arguments.flag("without-secrets") || $0.objectKind != .secret
+      }
+      Terminal.line(jsonList(of: objects.map { harmless(json: $0.json) }))
       return .done
     }
-    do {
-      let text = try client.bytes(AdminAPI.export, query: "secrets=\(!arguments.flag("without-secrets"))\(namespace)")
-      Terminal.write(String(decoding: text, as: UTF8.self))
-    } catch let failure as AdminFailure where failure.code == .notFound {
-      // Fall back to listing the objects if the running node is of an earlier version.
-      Terminal.write(try objects(as: "yaml").map(\.yaml).joined(separator: "---\n"))
-    }
+    let text = try client.bytes(AdminAPI.export, query: "secrets=\(!arguments.flag("without-secrets"))\(namespace)")
+    Terminal.write(String(decoding: text, as: UTF8.self))
     return .done
   }
 
@@ -96,8 +91,8 @@ extension Command {
       }
       return table.lines
     }
-    // A trial that was not promoted has left no revision. An older node knows no trials.
-    let trials = (try? AdminClient(arguments).call(AdminAPI.trials))?.filter { $0.revision == nil } ?? []
+    // A trial that was not promoted has left no revision.
+    let trials = try AdminClient(arguments).call(AdminAPI.trials).filter { $0.revision == nil }
     if try arguments.format == .table, !trials.isEmpty { for line in [""] + trialLines(trials) { Terminal.line(line) } }
     return .done
   }

@@ -55,7 +55,7 @@ extension Command {
     try show(answer, as: arguments.format) { answer in
       answer.text.split(separator: "\n", omittingEmptySubsequences: false).dropLast().map { Terminal.clean(String($0)) }
     }
-    warn(of: answer.nodes, answer.sharedAccounts ?? [])
+    warn(of: answer.nodes, answer.sharedAccounts)
     return .done
   }
 

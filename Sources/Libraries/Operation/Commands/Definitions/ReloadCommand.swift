@@ -32,21 +32,15 @@ extension Command {
       return .done
     }
     for cut in cuts { Terminal.warn(cut) }
-    let reply: ReloadReply
-    do {
-      reply = try client.call(AdminAPI.reload, request, timeout: ReloadLimits.total)
-    } catch let failure as AdminFailure where failure.code == .notFound {
-      throw CommandFailure("node \(client.node) runs a version that cannot reload: restart it")
-    }
+    let reply = try client.call(AdminAPI.reload, request, timeout: ReloadLimits.total)
     guard try await client.process(after: reply) == reply.process else {
       throw CommandFailure(
         "the new program did not start, and node \(client.node) runs the previous one again; its log says why")
     }
     try show(reply, as: arguments.format) { reply in
-      let limit = drain.map { age($0.inSeconds) } ?? (reply.keepsConnections == true ? nil : "15m")
-      return [
+      [
         "node \(client.node) is process \(reply.process) now; process \(reply.previousProcess) ends with its last connection"
-          + (limit.map { ", at the latest in \($0)" } ?? "")
+          + (drain.map { ", at the latest in \(age($0.inSeconds))" } ?? "")
       ] + (logsToTerminal(reply.process) ? ["Ctrl-C in its terminal will no longer reach it; to end it: mesh-node stop"] : [])
     }
     return .done
@@ -61,11 +55,7 @@ private func logsToTerminal(_ process: some BinaryInteger) -> Bool {
 
 /// The connections that a reload would end.
 private func reloadCuts(_ status: NodeStatus, drain: Duration?) -> [String] {
-  guard let replaced = status.replacedProcesses else {
-    // The node runs an earlier version, whose replaced process ends after 15 minutes by default.
-    let time = age(drain?.inSeconds ?? 900)
-    return ["version \(status.version) cuts the connections that are still open \(time) after the reload"]
-  }
+  let replaced = status.replacedProcesses
   if let drain {
     let time = age(drain.inSeconds)
     return replaced.map { "\($0.words) ends within \(time)" } + ["connections that are open now end within \(time)"]

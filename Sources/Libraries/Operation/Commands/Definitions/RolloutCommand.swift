@@ -237,7 +237,7 @@ extension ReleaseInfo {
         + (slowMilliseconds == nil ? [] : ["SLOW"]))
     for side in [primary, canary] {
       let cells = [side.name, "\(side.weight) %", "\(side.healthyWorkloads)", "\(side.requests)", "\(side.failures)"]
-      let classes = [side.redirects, side.rejections].map { $0.map { "\($0)" } ?? "-" }
+      let classes = [side.redirects, side.rejections].map { "\($0)" }
       let times = [side.p50Milliseconds, side.p99Milliseconds].map { $0.map { "\(DurationRange(around: $0))" } ?? "-" }
       table.row(cells + classes + times + (slowMilliseconds == nil ? [] : ["\(side.slow)"]))
     }

@@ -143,7 +143,7 @@ extension Command {
       return ["node \(status.node) at \(status.address) has joined the cluster \(status.cluster)" + grant]
     }
     let isControlNode = status.allow == nil
-    if isControlNode, status.members.alive == 2, status.problems?.contains(where: { $0.code == .singleVoter }) == true {
+    if isControlNode, status.members.alive == 2, status.problems.contains(where: { $0.code == .singleVoter }) {
       Terminal.errorLine("two hosts have one voter: add a third host to survive the loss of one")
     }
     if let problem = try await service.reachabilityProblem() { Terminal.errorLine("warning: \(Terminal.clean(problem))") }

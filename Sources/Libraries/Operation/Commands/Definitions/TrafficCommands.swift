@@ -124,7 +124,7 @@ struct TrafficSelection {
     part.edges = info.edges.filter {
       isWanted($0.sourceNamespace, $0.source) || isWanted($0.destinationNamespace, $0.destination)
     }
-    part.refusals = info.refusals?.filter { isWanted(id: $0.source) || isWanted(id: $0.destination) }
+    part.refusals = info.refusals.filter { isWanted(id: $0.source) || isWanted(id: $0.destination) }
     if service != nil { part.problems = sorted(info.problems, beginningWith: dependencies(in: info)) }
     return part
   }
@@ -175,8 +175,8 @@ private func topLines(_ info: TrafficInfo) -> [String] {
     table.row(
       name(service.name, hostOf: service.node), service.namespace, state(service.state, of: service.id),
       rate(service.requestsPerSecond),
-      service.attemptsPerSecond.map(rate) ?? "-", percent(service.failedPercent),
-      service.clientErrorPercent.map(percent) ?? "-",
+      rate(service.attemptsPerSecond), percent(service.failedPercent),
+      percent(service.clientErrorPercent),
       duration(service.p50Milliseconds), duration(service.p99Milliseconds),
       service.kind == "outside" ? "-" : "\(service.endpointsUp)/\(service.endpoints)")
   }
@@ -221,8 +221,8 @@ private func edgeLines(_ edges: [EdgeTraffic]) -> [String] {
     table.row(
       name("\(edge.sourceNamespace)/\(edge.source)", hostOf: edge.sourceNode),
       name("\(edge.destinationNamespace)/\(edge.destination)", hostOf: edge.destinationNode), edge.state,
-      rate(edge.requestsPerSecond), edge.attemptsPerSecond.map(rate) ?? "-", percent(edge.failedPercent),
-      edge.clientErrorPercent.map(percent) ?? "-", duration(edge.p50Milliseconds), duration(edge.p99Milliseconds),
+      rate(edge.requestsPerSecond), rate(edge.attemptsPerSecond), percent(edge.failedPercent),
+      percent(edge.clientErrorPercent), duration(edge.p50Milliseconds), duration(edge.p99Milliseconds),
       edge.mutualTLS ? "yes" : "no")
   }
   return table.lines(droppingInTurn: ["ATTEMPTS", "4XX", "P50", "P99", "MTLS", "REQUESTS"])

@@ -72,7 +72,9 @@ struct TrialFollower {
     var request = TrialRequest(change: change, seconds: Int(duration.inSeconds.rounded(.up)), nodes: nodes.map(String.init))
     request.allowsUntried = arguments.flag("allow-untried")
     let follower = TrialFollower(client: try AdminClient(arguments), format: try arguments.format)
-    var report = try await follower.begin(request, within: try arguments.duration("timeout") ?? duration)
+    // Allow for several timeouts: the node catches up, validates, commits and queries all nodes.
+    var report = try follower.client.call(
+      AdminAPI.beginTrial, request, timeout: .milliseconds(3 * change.timeoutMilliseconds + 15_000))
     report.change?.recordedCalls?.warn(isDryRun: true)
     if report.change?.recordedCalls?.refused.isEmpty == false {
       Terminal.errorLine(
@@ -107,27 +109,6 @@ struct TrialFollower {
   /// Prints progress. With JSON or YAML output it goes to standard error, so that standard output has one value.
   private func tell(_ line: String) { if format == .table { Terminal.line(line) } else { Terminal.errorLine(line) } }
 
-  /// Asks the node to begin the trial, and asks again for as long as it answers that something has to be waited for.
-  private func begin(_ request: TrialRequest, within timeout: Duration) async throws -> TrialReport {
-    let deadline = ContinuousClock.now + timeout
-    var told: String?
-    while true {
-      let report: TrialReport
-      // Allow for several timeouts: the node catches up, validates, commits and queries all nodes.
-      do {
-        report = try client.call(
-          AdminAPI.beginTrial, request, timeout: .milliseconds(3 * request.change.timeoutMilliseconds + 15_000))
-      } catch let failure as AdminFailure where failure.code == .notFound {
-        throw CommandFailure("node \(client.node) runs an earlier version, which does not support trials; nothing was changed")
-      }
-      guard let reason = report.waitsFor else { return report }
-      guard ContinuousClock.now < deadline else { throw CommandFailure("the trial has not begun: \(reason)") }
-      if reason != told { tell("waiting: \(Terminal.clean(reason))") }
-      told = reason
-      try await Task.sleep(for: Self.pause)
-    }
-  }
-
   /// Prints each step of the trial. The node may restart meanwhile.
   func follow(_ begun: TrialInfo) async throws -> TrialInfo {
     let deadline = ContinuousClock.now + .seconds(begun.seconds - begun.judgedSeconds) + Self.timeout
@@ -161,8 +142,7 @@ extension TrialInfo {
     let outcome = "\(Terminal.styled(phase, revision == nil ? .red : .green)): \(Terminal.clean(reason))"
     // Only a trial that was promoted has a revision.
     guard let revision else {
-      let endedByFailedRequests = blamesRequests ?? reason.contains("failed or were refused")
-      let hint = endedByFailedRequests ? "; for the failed requests: mesh-node explain --latest" : ""
+      let hint = blamesRequests ? "; for the failed requests: mesh-node explain --latest" : ""
       return [outcome, "the configuration is unchanged\(hint)"]
     }
     let late = (lagging ?? []).joined(separator: ", ")

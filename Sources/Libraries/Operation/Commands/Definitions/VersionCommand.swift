@@ -15,13 +15,13 @@ extension Command {
     try show(Versions(client: .current, node: running), as: arguments.format) { versions in
       var lines = ["mesh-node \(versions.client.version)"]
       lines.append("  link protocol \(versions.client.protocolMinimum)–\(versions.client.protocolMaximum)")
-      lines += versions.client.dataFormats.map { ["  \($0)"] } ?? []
+      lines.append("  \(versions.client.dataFormats)")
       lines.append("  Swift \(versions.client.swift), \(versions.client.openSSL), SQLite \(versions.client.sqlite)")
       if isUnoptimised {
         lines.append("  unoptimised: for a first trial, and many times slower than a release")
       }
       if let node = versions.node {
-        lines.append("  running node: \(node.version)" + (node.dataFormats.map { ", \($0)" } ?? ""))
+        lines.append("  running node: \(node.version), \(node.dataFormats)")
       }
       return lines
     }
@@ -30,10 +30,7 @@ extension Command {
 }
 
 extension VersionInfo {
-  fileprivate var dataFormats: String? {
-    guard let dataFormatMinimum, let dataFormatMaximum else { return nil }
-    return "data formats \(dataFormatMinimum)–\(dataFormatMaximum)"
-  }
+  fileprivate var dataFormats: String { "data formats \(dataFormatMinimum)–\(dataFormatMaximum)" }
 }
 
 private var isUnoptimised: Bool { _isDebugAssertConfiguration() }

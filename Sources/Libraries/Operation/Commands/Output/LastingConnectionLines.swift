@@ -4,9 +4,9 @@ import Primitives
 /// The `status` lines about anything other than workloads that keeps connections open or ports closed.
 func lastingConnectionLines(_ status: NodeStatus) -> [String] {
   var lines: [String] = []
-  if let replaced = status.replacedProcesses, !replaced.isEmpty {
+  if !status.replacedProcesses.isEmpty {
     var table = Table("REPLACED PROCESS", "VERSION", "AGE", "CONNECTIONS", "ENDS")
-    for one in replaced {
+    for one in status.replacedProcesses {
       let end =
         one.endsInSeconds.map { "within \(age($0))" } ?? (one.version == nil ? "at its drain time" : "with its last connection")
       table.row("\(one.process)", one.version ?? "earlier", age(one.ageSeconds), one.connections.map { "\($0)" } ?? "-", end)
@@ -18,16 +18,17 @@ func lastingConnectionLines(_ status: NodeStatus) -> [String] {
     for (address, node) in holders.sorted(by: { $0.key < $1.key }) { table.row(address, node) }
     lines += [""] + table.lines
   }
-  if let stopped = status.stoppedUnits, !stopped.isEmpty {
+  if !status.stoppedUnits.isEmpty {
     var table = Table("STOPPED UNIT", "PORTS CLOSED TO OTHER HOSTS")
-    for unit in stopped { table.row(unit.unit, unit.closedPorts.map { "\($0)" }.joined(separator: ", ")) }
+    for unit in status.stoppedUnits { table.row(unit.unit, unit.closedPorts.map { "\($0)" }.joined(separator: ", ")) }
     lines += [""] + table.lines
   }
-  if let count = status.leftoverConnections, count > 0 {
+  let count = status.leftoverConnections
+  if count > 0 {
     lines += ["", "Detached applications still have \(count) \(count == 1 ? "connection" : "connections") through this node."]
   }
-  let hasConnections = (status.leftoverConnections ?? 0) > 0 || status.replacedProcesses?.isEmpty == false
-  if hasConnections, let units = status.unitsToRestart, !units.isEmpty {
+  let units = status.unitsToRestart
+  if count > 0 || !status.replacedProcesses.isEmpty, !units.isEmpty {
     lines.append("These detached units may keep connections until they are restarted: \(units.joined(separator: ", ")).")
   }
   return lines

@@ -14,7 +14,7 @@ extension [PolicyCheckAnswer.Line] {
       table.row(
         "\(call.count)", caller, "\(call.namespace)/\(call.workload)", "\(call.port)",
         call.protocol == "tcp" ? "tcp" : call.method, call.host, call.path,
-        call.last.map { age(Double(time(nil)) - Double($0) / 1000) + " ago" } ?? "", call.reason)
+        age(Double(time(nil)) - Double(call.last) / 1000) + " ago", call.reason)
     }
     return table.lines
   }

@@ -1,8 +1,8 @@
 import AdminProtocol
 
 /// The mesh's own refusals under a heading, after an empty line; nothing where there are none.
-func refusalLines(_ refusals: [RefusalInfo]?) -> [String] {
-  guard let refusals, !refusals.isEmpty else { return [] }
+func refusalLines(_ refusals: [RefusalInfo]) -> [String] {
+  guard !refusals.isEmpty else { return [] }
   var table = Table("FROM", "TO", "REASON", "LAST MINUTE", "15 MINUTES", "LAST AT", "DETAIL")
   for one in refusals {
     table.row(

@@ -130,7 +130,7 @@ struct SystemService {
     return status.ready && status.consensus.leader != nil && refusal(in: status) == nil ? status : nil
   }
 
-  private static func refusal(in status: NodeStatus) -> Problem? { status.problems?.first { $0.code == .notAMember } }
+  private static func refusal(in status: NodeStatus) -> Problem? { status.problems.first { $0.code == .notAMember } }
 
   private static func client(of file: ClusterFile) -> AdminClient {
     AdminClient(node: file.nodeOfThisHost.name.string, socketPath: file.adminSocketPath(of: file.nodeOfThisHost))

@@ -56,10 +56,6 @@ final class RegistrationConnection {
       return []
     }
     for event in events where event.event == "registered" {
-      let wantsCapture = network != nil || request.hostCapture != nil
-      guard !wantsCapture || event.isCaptured == true else {
-        throw CommandFailure("node \(event.node) is of an earlier version that captures no calls: upgrade it first")
-      }
       registration = event
       request.outboundPort = event.outboundPort
       request.outboundAddress = event.outboundAddress
