@@ -18,7 +18,7 @@ struct ProblemsGauge {
   }
 
   mutating func add(_ problem: ProblemInfo) {
-    add(code: problem.code ?? "", level: problem.level, service: problem.service ?? "", nodes: problem.nodes ?? [])
+    add(code: problem.code, level: problem.level, service: problem.service ?? "", nodes: problem.nodes ?? [])
   }
 
   private mutating func add(code: String, level: String, service: String, nodes: [String]) {

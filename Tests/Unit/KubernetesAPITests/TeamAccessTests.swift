@@ -49,7 +49,7 @@ import Testing
     }
   }
 
-  @Test func `the reader of earlier releases finds no user in a recorded certificate`() {
+  @Test func `a recorded certificate names no user`() {
     let credential = APICredential.recorded(id: "0123456789abcdef")
     #expect(APIUser(urn: credential.urn) == nil)
     #expect(APICredential(urn: credential.urn) == credential)

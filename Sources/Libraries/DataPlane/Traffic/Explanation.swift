@@ -17,9 +17,9 @@ public struct Explanation: Hashable, Sendable, Codable {
   public var split: [Share]
   /// Policies of the deciding rule, as words.
   public var policies: [Policy]
-  /// The access decision of each workload or gateway on the request's path; nil from nodes of earlier versions.
+  /// The access decision of each workload or gateway on the request's path; nil without any.
   public var access: [Access]?
-  /// Rate limits of the whole mesh that the request counts towards; nil from nodes of earlier versions.
+  /// Rate limits of the whole mesh that the request counts towards; nil without any.
   public var rateLimits: [RateLimitView]?
   /// Endpoints of each cluster that may get the request.
   public var clusters: [ClusterView]

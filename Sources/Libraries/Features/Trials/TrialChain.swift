@@ -21,7 +21,7 @@ struct TrialChain: Sendable {
     self.scope = scope
     self.past = past.byPair.compactMapValues(\.answers)
     latest = past.byPair { count in
-      guard let latest = count.latest, let successes = count.latestSuccesses else { return count.latest ?? Tally() }
+      guard let latest = count.latest, let successes = count.latestSuccesses else { return Tally() }
       return Tally(requests: latest.requests, failures: max(latest.failures, latest.requests - min(latest.requests, successes)))
     }
   }

@@ -24,7 +24,7 @@ public struct TrialJudge: Sendable {
   public let trial: Trial
   private var comparison: TrialComparison?
   private var chain: TrialChain?
-  /// The histories reported before the first step was evaluated. Earlier versions report one only as trial nodes.
+  /// The histories reported before the first step was evaluated.
   private var pasts: [NodeName: [TrialAnswer.Count]] = [:]
   private var judgedSteps: Int = 0
   /// For how long the earliest trial node has had the change.

@@ -24,9 +24,9 @@ public struct TrialAnswer: Hashable, Sendable, Codable {
     /// Set only in `past`: the counts for the last 10 to 20 s, and the request count of the busier time step in them.
     var latest: Tally?
     var pace: UInt32?
-    /// The successes among `latest`. Nil from nodes of earlier versions.
+    /// The successes among `latest`.
     var latestSuccesses: UInt64?
-    /// Nil from nodes before 0.3.0.
+    /// Nil in `pairs`.
     var answers: AnswerCounts?
     /// Responses and connections that a timeout of the configuration has cut; nil for none.
     var cuts: UInt32?
@@ -41,7 +41,7 @@ public struct TrialAnswer: Hashable, Sendable, Codable {
   /// Recent requests in the scope, by side, and all recent requests.
   var requests: [UInt64] = []
   var allRequests: UInt64 = 0
-  /// The pairs of the scope whose calls have worked recently. Nil from nodes before 0.3.0.
+  /// Set before a trial: the pairs of the scope whose calls have worked recently.
   var pairs: [Count]?
   /// The time since the node began counting for the trial; nil if it has not begun.
   var ageMilliseconds: UInt64?

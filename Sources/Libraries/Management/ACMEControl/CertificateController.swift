@@ -9,8 +9,6 @@ import Problems
 import Telemetry
 
 /// Registers accounts and orders certificates while this node holds the CA role. All durable state is in the Raft log.
-///
-/// It shares the CA role because nodes of earlier versions could not read a new role in the log.
 actor CertificateController: NodeComponent {
   private let node: OrderingNode
   private let reconciler: Reconciler

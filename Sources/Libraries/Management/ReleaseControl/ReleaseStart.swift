@@ -10,8 +10,7 @@ import SnapshotModel
 /// Plans the change for `rollout start`: a Canary, a Service that selects the old version, and a release record that names the
 /// new version.
 ///
-/// The Service selects the new version only after that version is promoted. So an aborted release leaves nothing behind. And
-/// older nodes, which read only the Service, send no traffic to the new version before then.
+/// The Service selects the new version only after that version is promoted. So an aborted release leaves nothing behind.
 struct ReleaseStart {
   private static let label: String = "version"
 

@@ -27,7 +27,7 @@ struct RenewalSchedule {
   mutating func isDue(_ name: String, _ chain: [Certificate], trust: TrustBundle, epoch: UInt64, at now: Int64) -> Bool {
     guard let leaf = chain.first, leaf.isValid(at: now) else { return true }
     if !leavingAuthorities.isEmpty, leavingAuthorities.contains(leaf.issuer) { return true }
-    // A certificate without a `NodeMark` came from an older version. That node may still issue, so renew once per epoch.
+    // A certificate has no `NodeMark` if its node's CA was not in the log. That may last, so renew it only once per epoch.
     if issuedUnder[name] != epoch, NodeMark(of: leaf) == nil { return true }
     if judgedUnder[name] != trust.version {
       guard (try? trust.verify(chain: chain, at: now, as: .server)) != nil else { return true }

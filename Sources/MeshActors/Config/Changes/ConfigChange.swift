@@ -22,7 +22,7 @@ public struct ConfigChange: Sendable {
   public var isNamespaceFixed: Bool
   /// The node and user that requested the change.
   public var author: String
-  /// The change is refused unless the configuration is at this revision. Older versions ignore the field.
+  /// The change is refused unless the configuration is at this revision.
   public var expectedRevision: UInt64?
   /// Identifies the change, so that it is applied once even if it is sent twice.
   public var id: TransactionID
@@ -61,18 +61,18 @@ extension TransactionID {
 }
 
 extension ConfigChange: Codable {
-  /// The wire format between nodes. Its optional fields are unknown to some versions.
+  /// The wire format between nodes.
   private struct WireForm: Codable {
     var sources: [ConfigSource] = []
     var deletes: [ObjectName] = []
     /// Delete what `sources` hold instead of writing it.
     var deletesSources = false
     var dryRun: Bool
-    var isStrict: Bool? = false
-    var ignoresMissing: Bool? = false
+    var isStrict = false
+    var ignoresMissing = false
     var rollbackTo: UInt64?
     var namespace: String
-    var isNamespaceFixed: Bool?
+    var isNamespaceFixed: Bool
     var author: String
     var expectedRevision: UInt64?
     var requestHigh: UInt64
@@ -109,12 +109,12 @@ extension ConfigChange: Codable {
       if let revision = form.rollbackTo {
         .rollBack(to: revision)
       } else if form.deletesSources || !form.deletes.isEmpty {
-        .delete(form.deletes, heldBy: form.deletesSources ? form.sources : [], ignoresMissing: form.ignoresMissing == true)
+        .delete(form.deletes, heldBy: form.deletesSources ? form.sources : [], ignoresMissing: form.ignoresMissing)
       } else {
-        .apply(form.sources, isStrict: form.isStrict == true)
+        .apply(form.sources, isStrict: form.isStrict)
       }
     self.init(
-      operation, isDryRun: form.dryRun, namespace: form.namespace, isNamespaceFixed: form.isNamespaceFixed == true,
+      operation, isDryRun: form.dryRun, namespace: form.namespace, isNamespaceFixed: form.isNamespaceFixed,
       author: form.author, expectedRevision: form.expectedRevision,
       id: TransactionID(high: form.requestHigh, low: form.requestLow))
     if let bytes = form.auxiliary {

@@ -75,9 +75,9 @@ struct SimulatedCanary {
     guard let release, release.phase.isUnderWay, release.weight > 0, !process.ledger.hasStopped else { return }
     var step = process.step ?? ReleaseStep(number: number)
     let tried = Self.requestsPerSecond * UInt32(release.weight) / 100
-    step.canary.attempts += tried
-    if Self.version(release.candidate) % 2 == 1 { step.canary.failed += tried }
-    step.primary.attempts += Self.requestsPerSecond - tried
+    let failed: UInt32 = Self.version(release.candidate) % 2 == 1 ? tried : 0
+    step.canary = ReleaseStep.Side(attempts: step.canary.attempts + tried, failed: step.canary.failed + failed)
+    step.primary = ReleaseStep.Side(attempts: step.primary.attempts + Self.requestsPerSecond - tried)
     process.step = step
   }
 

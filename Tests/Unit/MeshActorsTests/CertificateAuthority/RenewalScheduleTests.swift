@@ -63,7 +63,7 @@ import Testing
     #expect(isDue == [false, true])
   }
 
-  @Test func `a certificate that an earlier version issued is asked for again once under each authority`() throws {
+  @Test func `a certificate without a mark is asked for again once under each authority`() throws {
     let signer = try TestSigner()
     let chain = try signer.workload("spiffe://cluster.local/ns/shop/sa/api", isMarked: false)
     let trust = try Self.bundle([signer], version: 1)

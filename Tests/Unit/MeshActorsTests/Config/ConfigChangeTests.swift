@@ -7,7 +7,7 @@ import Testing
 
 /// Nodes of neighbouring versions read each other's changes.
 struct ConfigChangeTests {
-  /// What crosses between nodes, under the names that earlier versions gave it.
+  /// What crosses between nodes.
   private struct Wire: Codable, Equatable {
     var sources: [ConfigSource] = []
     var deletes: [ConfigChange.ObjectName] = []
@@ -42,17 +42,13 @@ struct ConfigChangeTests {
       var wire = wire
       wire.isNamespaceFixed = false
       #expect(try Wire.read(from: change) == wire)
-      // The oldest versions leave out what they do not know.
-      if wire.isStrict == false { wire.isStrict = nil }
-      if wire.ignoresMissing == false { wire.ignoresMissing = nil }
-      wire.isNamespaceFixed = nil
       let read = try ConfigChange.read(from: wire)
       #expect(read.operation == operation && read.namespace == "shop" && !read.isNamespaceFixed && !read.isDryRun)
       #expect(read.id == change.id && read.author == "n1")
     }
   }
 
-  /// A reply as earlier versions write and read it.
+  /// A reply as it crosses between nodes.
   private struct WireReply: Codable, Equatable {
     struct Source: Codable, Equatable {
       var name: String

@@ -1,3 +1,4 @@
+import Telemetry
 import Testing
 
 @testable import Inspection
@@ -80,13 +81,15 @@ private func routing(cluster: String = "outbound|80||reviews", timeout: UInt64? 
     Failure(.circuitOpen, ["circuit breaker of reviews"], seen(status: 503, flags: "UO")),
     Failure(
       .tlsMismatch, ["it does not speak TLS there", "tls.mode"],
-      seen(status: 503, flags: "UF", details: "x") { $0.tlsFault = .notTLS }),
+      seen(status: 503, flags: "UF", details: "x") { ($0.tlsFault, $0.cause) = (.notTLS, .notTLS) }),
     Failure(
       .tlsMismatch, ["had no certificate yet", "mesh-node status"],
-      seen(status: 503, flags: "UF", details: "x") { $0.tlsFault = .noOwnCertificate }),
+      seen(status: 503, flags: "UF", details: "x") { ($0.tlsFault, $0.cause) = (.noOwnCertificate, .noOwnCertificate) }),
     Failure(
       .tlsMismatch, ["they did not agree", "no certificate yet"],
-      seen(status: 503, flags: "UF", details: "x") { $0.transportFailure = "TLS_error:_no_certificate_yet" }),
+      seen(status: 503, flags: "UF", details: "x") {
+        ($0.transportFailure, $0.cause) = ("TLS_error:_no_certificate_yet", .otherTLS)
+      }),
     Failure(.rateLimit, ["rate limit"], seen(status: 429, flags: "RL", details: "local_rate_limited")),
     Failure(.slowUpstream, ["reviews-v1 took 3.0 s"], seen(took: 3_000_000) { $0.interest = .slow }),
     Failure(.clientGone, ["gave up after 100 ms"], seen(status: 0, flags: "DC", details: "downstream_remote_disconnect")),
@@ -99,7 +102,7 @@ private func routing(cluster: String = "outbound|80||reviews", timeout: UInt64? 
     Failure(.cutOff, ["Look at the log of the application"], seen(status: 503, flags: "UC", details: "x")),
     Failure(
       .cutOff, ["node of reviews-v1", "mesh-node members"],
-      seen(status: 503, flags: "UC", details: "x") { $0.isNodeLost = true }),
+      seen(status: 503, flags: "UC", details: "x") { ($0.isNodeLost, $0.cause) = (true, .nodeLost) }),
     Failure(.cutOff, ["in site west", "mesh-node site list"], seen(status: 503, flags: "UC", details: "x", toWest)),
   ]
 

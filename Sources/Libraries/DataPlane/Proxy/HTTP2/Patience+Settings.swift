@@ -3,8 +3,8 @@ import Primitives
 import Traffic
 
 extension Patience {
-  /// Reads the patience that the caller has announced. Nil if it has announced none, as with a node before 0.6.0,
-  /// a workload's own proxy, or a node of another site.
+  /// Reads the patience that the caller has announced. Nil if it has announced none, as with a workload's own proxy
+  /// or a node of another site.
   init?(toldIn session: HTTP2Session) {
     guard let told = session.peerPatience else { return nil }
     func duration(_ seconds: UInt32) -> Duration { min(.seconds(max(1, seconds)), ReachLimits.patienceMax) }

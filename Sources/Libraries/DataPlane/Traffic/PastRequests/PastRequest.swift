@@ -122,13 +122,10 @@ extension PastRequest {
   /// When the request ended, in the same unit as `began`.
   public var ended: UInt64 { began &+ duration }
 
-  /// Records from earlier versions have no `cause`, so it is derived from the other fields.
   public var result: CallResult {
-    let ofTLS = tlsFault?.cause ?? (transportFailure.hasPrefix("TLS_error:") ? .otherTLS : nil)
-    let told: CallCause? = if has("UF") { ofTLS } else if has("UC", "UR") && isNodeLost == true { .nodeLost } else { nil }
-    return CallResult(
+    CallResult(
       `protocol` == "tcp" ? .connectionEnded : .request, status: status, grpcStatus: grpcStatus,
-      flags: ResponseFlags(shortNames: flags), cause: cause ?? told)
+      flags: ResponseFlags(shortNames: flags), cause: cause)
   }
 
   /// Whether the call failed, including with a client error.

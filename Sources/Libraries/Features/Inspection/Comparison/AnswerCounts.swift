@@ -46,16 +46,6 @@ public struct AnswerCounts: Hashable, Sendable, Codable {
     self.init(successes: tally.requests - min(tally.requests, tally.failures), failures: tally.failures)
   }
 
-  /// Nodes of earlier versions send no `failures`.
-  public init(from decoder: any Decoder) throws {
-    let fields = try decoder.container(keyedBy: CodingKeys.self)
-    successes = try fields.decode(UInt64.self, forKey: .successes)
-    redirects = try fields.decode(UInt64.self, forKey: .redirects)
-    rejections = try fields.decode(UInt64.self, forKey: .rejections)
-    failures = try fields.decodeIfPresent(UInt64.self, forKey: .failures) ?? 0
-    durations = try fields.decode(DurationCounts.self, forKey: .durations)
-  }
-
   public var total: UInt64 { successes &+ redirects &+ rejections &+ failures }
 
   func isTwiceAsSlow(as other: AnswerCounts) -> Bool {

@@ -63,7 +63,7 @@ public struct Judge: Hashable, Sendable, Codable {
     return candidate.requests < needed ? Verdict(.wait, "\(candidate.requests) of \(needed) requests") : Verdict(.goOn, counts)
   }
 
-  /// Release 0.4.0 reads the first six words as `Double` scores at half this scale, so it sees the counts as almost 0.
+  /// The scores are stored at half their scale.
   func encode(to writer: inout ByteWriter) {
     for score in [doubt, ceiling] { writer.uint64((score / 2).bitPattern) }
     for count in [suspect, control].flatMap({ [$0.requests, $0.failures] }) { writer.uint64(count) }

@@ -58,7 +58,7 @@ struct ServiceDiagnosis: Sendable {
         found.append(finding)
       }
       guard let place else { break }
-      // Also drop calls of unknown scope, which may lie in it: those from older nodes, or from before a path was known to fail.
+      // Also drop calls of unknown scope, which may lie in it: those from before a path was known to fail.
       rest.removeAll { !place.excludes($0.source) }
     }
     return found

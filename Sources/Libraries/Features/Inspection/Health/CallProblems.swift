@@ -19,7 +19,7 @@ struct CallProblems {
     self.graph = graph
     self.facts = facts
     var breakdown = facts.breakdown
-    // Nodes of earlier versions report only totals, as does a node that has exceeded its limits.
+    // A node that has exceeded its limits reports only totals.
     let pairsWithDetails = Set(
       breakdown.rows.filter { !$0.source.isReceived && ($0.result.answer == .failure || $0.result.cause == .refusedByMesh) }
         .map(\.source.pair))

@@ -42,7 +42,7 @@ extension MeshHealth {
     public struct EjectedEndpoint: Hashable, Sendable, Codable {
       public var service: String
       public var address: String
-      /// Tells instances at the same loopback address apart. Nil outside the mesh, and in reports of nodes before 0.6.0.
+      /// Tells instances at the same loopback address apart. Nil outside the mesh.
       public var node: String?
 
       var name: String { node.map { "\(address) on \($0)" } ?? address }

@@ -6,14 +6,15 @@ public struct ReleaseStep: Hashable, Sendable, Codable {
     public var attempts: UInt32
     public var failed: UInt32
     public var slow: UInt32
-    /// Response counts, excluding failures. Nil from nodes before 0.3.0.
-    public var answers: AnswerCounts?
+    /// Response counts, excluding failures.
+    public var answers: AnswerCounts
 
+    /// - Parameter answers: by default, every attempt that did not fail is a success.
     public init(attempts: UInt32 = 0, failed: UInt32 = 0, slow: UInt32 = 0, answers: AnswerCounts? = nil) {
       self.attempts = attempts
       self.failed = failed
       self.slow = slow
-      self.answers = answers
+      self.answers = answers ?? AnswerCounts(successes: UInt64(attempts - min(attempts, failed)))
     }
 
     public init(_ counts: ReleaseCounts.Side) {
@@ -29,7 +30,7 @@ public struct ReleaseStep: Hashable, Sendable, Codable {
     var slowness: Tally { Tally(requests: UInt64(attempts), failures: UInt64(slow)) }
 
     var calls: AnswerCounts {
-      var all = answers ?? AnswerCounts(failures)
+      var all = answers
       all.failures = UInt64(failed)
       return all
     }
@@ -49,10 +50,9 @@ public struct ReleaseStep: Hashable, Sendable, Codable {
   public var number: UInt64
   public var canary: Side
   public var primary: Side
-  /// Nil from nodes of earlier versions.
-  public var peers: ReleasePeers?
+  public var peers: ReleasePeers
 
-  public init(number: UInt64, canary: Side = Side(), primary: Side = Side(), peers: ReleasePeers? = nil) {
+  public init(number: UInt64, canary: Side = Side(), primary: Side = Side(), peers: ReleasePeers = ReleasePeers()) {
     self.number = number
     self.canary = canary
     self.primary = primary
@@ -64,15 +64,13 @@ public struct ReleaseStep: Hashable, Sendable, Codable {
   /// Whether the candidate was worse in this step, for all calls or for one peer. One step may be so by chance.
   var isWorse: Bool {
     Regression.allCases.contains { $0.isLarge(canary.calls, beside: primary.calls) }
-      || canary.slowness.exceeds(primary.slowness, by: Judge.defaultLimit) || peers?.areAnyWorse == true
+      || canary.slowness.exceeds(primary.slowness, by: Judge.defaultLimit) || peers.areAnyWorse
   }
 
   mutating func add(_ other: ReleaseStep) {
     canary.add(other.canary)
     primary.add(other.primary)
-    var all = peers ?? ReleasePeers()
-    all.add(other.peers ?? ReleasePeers())
-    peers = all
+    peers.add(other.peers)
   }
 }
 
@@ -96,8 +94,8 @@ public struct ReleaseJudges: Hashable, Sendable, Codable {
     failures.observe(candidate: step.canary.failures, baseline: step.primary.failures, limit: failureLimit)
     slowness.observe(candidate: step.canary.slowness, baseline: step.primary.slowness)
     regressions.observe(candidate: step.canary.calls, baseline: step.primary.calls, failureLimit: failureLimit)
-    peers.add(step.peers ?? ReleasePeers())
-    latestPeers.add(step.peers ?? ReleasePeers())
+    peers.add(step.peers)
+    latestPeers.add(step.peers)
     peers.forgetRecovered(by: &latestPeers)
   }
 
@@ -128,7 +126,7 @@ public struct ReleaseCounters: Sendable {
   public init() {}
 
   public mutating func close(_ step: ReleaseStep, failureLimit: Double) {
-    guard step.attempts > 0 || (step.peers?.count ?? 0) > 0 else { return }
+    guard step.attempts > 0 || step.peers.count > 0 else { return }
     steps = steps.suffix(CallSeriesSteps.count - 1) + [step]
     judges.observe(step, failureLimit: failureLimit)
     if judges.takesBack { hasStopped = true }

@@ -202,7 +202,7 @@ public struct CallFault: Hashable, Sendable {
     self.grpcStatus = grpcStatus
   }
 
-  /// The gRPC status lies in the four bits that no flag has, where earlier versions ignore it.
+  /// The gRPC status lies in the four bits that no flag has.
   init(packed: UInt32, status: UInt16) {
     self.init(
       flags: ResponseFlags(rawValue: packed & 0x0FFF_FFFF), status: status,

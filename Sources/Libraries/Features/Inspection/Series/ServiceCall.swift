@@ -64,7 +64,7 @@ public struct ServiceCall: Hashable, Sendable, Codable {
   /// The version of the workload that responded; empty where none did, or it has no version.
   public var version: String
   public var protection: Protection
-  /// The proxy speaks TLS to a server outside the mesh. It is no case of `Protection`, since earlier versions would refuse that.
+  /// The proxy speaks TLS to a server outside the mesh.
   public var isTLS: Bool?
 
   public init(_ caller: CallParty, to called: CallParty, version: String = "", protection: Protection = .mutualTLS) {

@@ -75,7 +75,7 @@ struct DashboardSessions {
     return session.viewer
   }
 
-  /// The sessions to persist. Read-only ones are omitted, since an older version would give them admin rights.
+  /// The sessions to persist. Read-only ones are omitted, since a restored session has admin rights.
   ///
   /// - Parameter milliseconds: `now`, since 1970.
   func stored(at now: ContinuousClock.Instant, _ milliseconds: UInt64) -> [StoredSession] {

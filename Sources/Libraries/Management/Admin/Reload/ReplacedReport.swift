@@ -12,7 +12,7 @@ public struct ReplacedReport: Codable, Sendable {
   public var counters: [CounterGrowth]
   /// Whether the process is exiting and needs no further update.
   public var isLast: Bool
-  /// Nil from versions before 0.6.0, which take no `GossipNews`.
+  /// Nil from a replaced process that takes no `GossipNews`. Such a process may outlive any number of upgrades.
   public var followsGossip: Bool? = true
   public var gossipMark: GossipNews.Mark?
 

@@ -4,7 +4,7 @@ import Primitives
 
 /// The subject of a client's certificate.
 public enum APICredential: Hashable, Sendable {
-  /// `urn:mesh-node:kubeconfig:ID`. Versions without namespaces and revocation do not recognise it as a user.
+  /// `urn:mesh-node:kubeconfig:ID`.
   case recorded(id: String)
   /// The legacy form, in which the certificate itself encodes the user's rights.
   case unrecorded(APIUser)

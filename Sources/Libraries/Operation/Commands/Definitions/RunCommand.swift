@@ -236,7 +236,7 @@ extension Arguments {
     return labels
   }
 
-  /// Warns of malformed labels for private ports. They are not refused, since 0.4.0 took them and an attachment may still have one.
+  /// Warns of malformed labels for private ports. They are not refused, since an attachment's stored options may have one.
   func warnOfMistypedLabels() throws(UsageError) {
     for problem in try labels().compactMap(PrivatePortLabel.problem).sorted() { Terminal.warn(Terminal.clean(problem)) }
   }

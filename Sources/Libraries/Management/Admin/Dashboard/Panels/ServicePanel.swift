@@ -158,10 +158,8 @@ struct ServicePanel {
     _ place: ServiceEndpoints.Place, of id: String, _ received: ReceivedRequests?, _ byReplica: [[String]: CallTotals],
     _ problems: ServiceProblems, _ overview: MeshOverview
   ) -> ServiceView.EndpointView {
-    // Nodes before 0.6.0 report no node. This goes with the support for 0.5.
-    let ejected = Set([place.node?.string, nil]).flatMap { node in
-      overview.traffic.ejected[MeshHealth.Facts.EjectedEndpoint(service: id, address: place.address, node: node)] ?? []
-    }
+    let key = MeshHealth.Facts.EjectedEndpoint(service: id, address: place.address, node: place.node?.string)
+    let ejected = overview.traffic.ejected[key] ?? []
     let health = ejected.isEmpty ? place.health.rawValue : "ejected by \(ejected.sorted().joined(separator: ", "))"
     let isUp = place.health == .healthy && ejected.isEmpty
     let level: HealthLevel = problems.blamed[place.workload] ?? (isUp ? .usual : .atRisk)

@@ -11,7 +11,7 @@ final class FollowerSocket {
   /// From the follower to the `attach --pid` of a container. After an upgrade, either may be of an earlier version than the other.
   struct Order: Codable, Equatable {
     var isOfProject: Bool
-    /// The flag that versions before 0.4.0 use to mean that all ports are protected.
+    /// Protects all ports if `otherPorts` is absent. An attachment that has outlived upgrades may know only this flag.
     var discoversPorts: Bool
     var notReady: String?
     var isStopping: Bool
