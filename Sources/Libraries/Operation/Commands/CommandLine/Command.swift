@@ -187,7 +187,7 @@ public enum ExitStatus: Int32, Sendable, CaseIterable {
     case .failed: "the command failed"
     case .usage: "the command line is wrong"
     case .departed: "start: the node has left the cluster"
-    case .noVerdict: "rollout with --detailed-exit-code: the wait has ended without a verdict"
+    case .noVerdict: "rollout with --wait: the wait has ended without a verdict"
     case .needsOperator: "start under systemd: the node has failed, and trying again cannot help"
     case .found: "analyze, policy check and cluster harden: a problem was found"
     }

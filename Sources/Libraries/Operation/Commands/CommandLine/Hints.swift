@@ -77,6 +77,7 @@ enum Hints {
     case "context", "kubeconfig", "cluster", "server": "specify the cluster file with --config, and a node with --node"
     case "jsonpath", "template", "go-template", "custom-columns", "field-selector", "sort-by":
       "take what you need from -o json"
+    case "detailed-exit-code": "leave it out; rollout --wait always exits with 4 if the release has no verdict"
     default: nil
     }
   }
