@@ -1,4 +1,4 @@
-/// Labels by which a node publishes the container engine's state. Earlier versions treat them as ordinary labels.
+/// Labels by which a node publishes the container engine's state.
 public enum ContainerLabels {
   /// Marks a container that listens but is not reported healthy. It gets calls if its service has no healthy endpoint.
   public static let lastResort: String = "mesh-node.io/last-resort"

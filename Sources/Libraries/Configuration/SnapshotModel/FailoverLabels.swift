@@ -1,4 +1,4 @@
-/// Labels by which a node publishes a workload's role in a failover. Earlier versions treat them as ordinary labels.
+/// Labels by which a node publishes a workload's role in a failover.
 public enum FailoverLabels {
   /// Connections to the workload end when it turns unhealthy.
   public static let endsConnections: String = "mesh-node.io/ends-connections"

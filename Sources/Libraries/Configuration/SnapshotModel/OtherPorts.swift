@@ -9,7 +9,7 @@ public enum OtherPorts: String, Sendable, Codable {
   /// A container, reached by its service's name and, from its own host, by its address.
   case named
 
-  /// Only a node writes this label. Earlier versions treat it as an ordinary label.
+  /// Only a node writes this label.
   public static let label: String = "mesh-node.io/other-ports"
   /// Set by `attach --protocol tcp`. It disables HTTP detection on undeclared ports, such as FTP's data ports.
   public static let opaqueLabel: String = "mesh-node.io/other-ports-opaque"

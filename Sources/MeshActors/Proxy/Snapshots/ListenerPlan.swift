@@ -140,7 +140,7 @@ extension ProxyListener {
     switch kind {
     case .meshInbound, .gateway: true
     case .capturedInbound: !address.isInPrivateNetwork
-    // Earlier versions left UDP listeners closed, so another program may have such a port, and an upgrade must not stop at that.
+    // Another program may have the port of a UDP listener, and the node must still start.
     case .udpGateway, .outbound, .forward, .sidecar, .captured, .names: false
     }
   }

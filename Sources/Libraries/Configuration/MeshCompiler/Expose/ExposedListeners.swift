@@ -52,9 +52,8 @@ struct ExposedListeners {
 
   // MARK: Lists of users and addresses
 
-  /// Adjusts the DENY rules in which `expose` stores a Gateway's allowlists. At an
-  /// Istio Gateway the rules lose their host conditions, so that they cover all of its names. The list of users is limited to
-  /// the users of the Gateway's identity provider.
+  /// Adjusts the DENY rules in which `expose` stores a Gateway's allowlists. At an Istio Gateway the rules lose their host
+  /// conditions, so that they cover all of its names. The list of users is limited to the users of the Gateway's identity provider.
   private func bindLists(of gateway: ObjectKey, in policies: inout AuthorizationPolicies) {
     guard let rules = policies.deny?.rules else { return }
     let users = HostPolicy.users.key(at: gateway)

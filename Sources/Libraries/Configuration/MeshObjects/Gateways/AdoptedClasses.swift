@@ -1,8 +1,6 @@
 import Primitives
 
 /// The GatewayClasses and IngressClasses of other controllers whose Gateways and Ingresses the mesh serves.
-///
-/// They stand in a ConfigMap of their own: nodes of earlier versions could not read a MeshConfig with a field for them.
 public struct AdoptedClasses: Hashable, Sendable {
   public static let key = ObjectKey(kind: .configMap, namespace: "istio-system", name: "adopted-classes")
   static let dataKey = "classes"

@@ -52,11 +52,7 @@ public struct NodeInspection: Sendable {
   }
 
   func actors(on other: NodeName, within timeout: Duration) async throws -> [ActorInfo] {
-    do { return try await ask(other, .actors, [], within: timeout) } catch let failure as AdminFailure
-      where failure.code == .notFound
-    {
-      throw AdminFailure(code: .notFound, message: "node \(other) is of an earlier version, which counts no calls")
-    }
+    try await ask(other, .actors, [], within: timeout)
   }
 
   func probe(_ request: GatewayProbeRequest, on other: NodeName) async throws -> GatewayProbeResult {

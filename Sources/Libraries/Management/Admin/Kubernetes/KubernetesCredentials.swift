@@ -79,8 +79,7 @@ struct KubernetesCredentials {
   /// Records a new kubeconfig in the Raft log, so that it can be revoked. Returns no record if none is called for, and a
   /// warning instead of the record if an optional one could not be written.
   ///
-  /// Earlier releases issued kubeconfigs without a quorum, which stays possible until the cluster is hardened. The first record
-  /// prevents a downgrade to those releases, so it is written only on request.
+  /// A cluster that is not hardened issues kubeconfigs without a quorum too, so it writes the first record only on request.
   private func record(_ user: APIUser, in namespaces: [DNSLabel], _ request: KubernetesAccessRequest, _ client: AuditedClient)
     async throws -> (KubeconfigRecord?, warning: String?)
   {

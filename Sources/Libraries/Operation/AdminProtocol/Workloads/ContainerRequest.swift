@@ -13,7 +13,7 @@ public struct ContainerRequest: Codable, Sendable, Hashable {
   public var otherPorts: OtherPorts?
   /// The addresses of the outgoing containers, while a container of the same service is being replaced.
   public var formerAddresses: [String]?
-  /// Nil without a `ContainerFollower`, or with one of version 0.4.0. Then only the labels tell which ports are published.
+  /// Nil without a `ContainerFollower`, or with one that outlived upgrades. Then only the labels tell which ports are published.
   public var unpublishedPorts: [ClosedRange<UInt16>]?
 
   public init(addresses: [String], hasDefaultRoute: Bool, isOfProject: Bool) {

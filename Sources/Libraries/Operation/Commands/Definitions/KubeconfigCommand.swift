@@ -42,9 +42,7 @@ extension Command {
         "namespace", short: "n", "NAMESPACE",
         "limit the file to a team's namespace and its Secrets; repeatable; implies --embed"),
       .flag("force", "give the namespace to a team even if that restricts existing objects"),
-      .flag(
-        "record",
-        "make it revocable in a cluster that is not hardened; earlier versions cannot read the cluster's data afterwards"),
+      .flag("record", "make it revocable in a cluster that is not hardened"),
       .flag("secrets", "also allow reading Secrets, in which Helm keeps its releases"),
       .value("user", "NAME", "the author of changes in the history (default: your name on this host)"),
       .flag("embed", "put a certificate and its key into the file"),

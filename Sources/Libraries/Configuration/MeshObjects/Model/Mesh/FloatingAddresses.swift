@@ -2,7 +2,7 @@ import Primitives
 
 /// The ranges of floating IPs: a host's additional address in one of them routes to that host's workloads.
 ///
-/// They stand in a ConfigMap of their own, so that nodes of earlier versions can store them. Each line has a block
+/// They stand in a ConfigMap of their own. Each line has a block
 /// and the worker nodes that may hold its addresses, such as `10.0.0.96/28 w1 w2`. A `#` starts a comment.
 public struct FloatingAddresses: Hashable, Sendable {
   public struct Range: Hashable, Sendable {
