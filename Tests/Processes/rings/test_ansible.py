@@ -14,7 +14,7 @@ from mesh import eventually
 from package_hosts import show
 from paths import ROOT
 
-pytestmark = pytest.mark.step
+pytestmark = [pytest.mark.step, pytest.mark.long]
 ATTACH = "files --service-account files --port 8000 --label 'note=a' --now"
 # sshd writes an audit record for a terminal, which these hosts may not.
 SETTINGS = "ANSIBLE_PIPELINING=1 ANSIBLE_TIMEOUT=60 ANSIBLE_SSH_USETTY=0"

@@ -12,6 +12,7 @@ import pytest
 from acme_lab import BINDING, PUBLIC_ZONE, TSIG, ZONE, Door
 from mesh import eventually
 
+pytestmark = pytest.mark.long
 PLAIN = """{apiVersion: networking.istio.io/v1, kind: Gateway, metadata: {name: plain, namespace: istio-system},
   spec: {selector: {istio: ingressgateway}, servers: [{port: {number: 80, name: http, protocol: HTTP}, hosts: [plain.door.test]}]}}"""
 

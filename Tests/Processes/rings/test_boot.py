@@ -13,7 +13,7 @@ from mesh import eventually
 from objects import GATEWAY, GATEWAY_PORT
 from package_hosts import ask, copy_packages, refusal, show
 
-pytestmark = pytest.mark.step
+pytestmark = [pytest.mark.step, pytest.mark.long]
 
 VPN, OFFICE = "100.64.0.10", "192.168.7.10"
 FILE = "/etc/mesh/cluster.json"

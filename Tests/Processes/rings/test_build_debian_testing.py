@@ -1,6 +1,9 @@
 """With the libraries of Debian testing, the demo builds and passes its tour. So a break is found before a distribution releases it."""
 
+import pytest
 from build_root import BuildRoot
+
+pytestmark = [pytest.mark.clock, pytest.mark.long]
 
 
 def test_the_demo(tmp_path):

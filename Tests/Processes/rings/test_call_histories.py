@@ -14,6 +14,8 @@ from call_lab import report
 from call_scene import draw
 from violations import seeds_of
 
+pytestmark = pytest.mark.clock
+
 # Together they have each route, way in and kind of fault, except for a loss of 150 s.
 FIXED = "131,192,220,277,479,506,794,797,812,840,844,888,899"
 LONG_LOSSES = "726,973,1003,1013"

@@ -18,6 +18,7 @@ needs.xds_packages()
 
 import yaml
 
+pytestmark = pytest.mark.long
 HOST_PACKAGES = {
     "databases": "postgresql mariadb-server redis-server", "clients": "postgresql-client mariadb-client-core redis-tools",
     "resolved": "systemd-resolved libnss-resolve nscd", "ufw": "ufw", "firewalld": "firewalld", "podman": "podman crun netavark iptables",

@@ -14,7 +14,10 @@ Wall clocks do not jump: the kernel has one for all. Without --minutes a fixed l
 """
 
 import chaos
+import pytest
 from chaos_options import Options, problems_of
+
+pytestmark = pytest.mark.clock
 
 
 def test_faults_break_no_promise(mesh_node, own_host, pytestconfig):

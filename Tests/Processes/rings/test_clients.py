@@ -23,6 +23,7 @@ needs.xds_packages()
 import grpc
 import websockets
 
+pytestmark = pytest.mark.long
 GATEWAY_PORT = 8080
 BANNER_PORT = 8090
 FORWARD_PORT = 8095

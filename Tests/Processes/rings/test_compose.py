@@ -21,7 +21,7 @@ from mesh import eventually
 from objects import document
 from shop import OUTSIDE, SITE
 
-pytestmark = pytest.mark.step
+pytestmark = [pytest.mark.step, pytest.mark.long]
 SERVICES = ("api", "api", "db", "web")
 MIGRATION = "run --rm --no-deps api redis-cli -h db ping"
 WITH_HOST_GATEWAY = "docker run --rm --add-host host.docker.internal:host-gateway -v /usr:/usr:ro base true"

@@ -12,6 +12,7 @@ from capture_lab import CURL, obstacle, shell
 from mesh import eventually
 from paths import ROOT
 
+pytestmark = pytest.mark.long
 PAGE = (ROOT / "docs/tasks/deploy.md").read_text()
 APPLICATION = """#!/usr/bin/python3
 import http.server, sys

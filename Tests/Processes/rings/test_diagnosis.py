@@ -20,6 +20,7 @@ from diagnosis_healthy import SITUATIONS
 from diagnosis_lab import DiagnosisLab, Scene, Steps
 from mesh import eventually
 
+pytestmark = [pytest.mark.clock, pytest.mark.long]
 LATER_LOOKS: int = 4
 # With all meshes at once, nodes on two busy cores lose their leaders, and `top` rightly says that first.
 MESHES_AT_ONCE: int = 3

@@ -16,6 +16,7 @@ from mesh import Mesh, eventually
 from objects import document, mesh_config, stream
 from server import RawServer, Server
 
+pytestmark = pytest.mark.long
 OUTSIDE, OTHER, NAME_SERVER = "198.51.100.1", "198.51.100.2", "198.51.100.53"
 NAMES = ["news.test", "api.pay.test", "*.cloud.test"]
 HTTP, HTTPS = {"number": 80, "name": "http", "protocol": "HTTP"}, {"number": 443, "name": "https", "protocol": "HTTPS"}

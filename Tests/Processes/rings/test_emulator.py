@@ -4,8 +4,11 @@ import platform
 
 import debian
 import needs
+import pytest
 from mesh import Mesh, eventually
 from objects import document
+
+pytestmark = pytest.mark.long
 
 # The node unmaps the program's unused pages after 2 s, and again after 12 s.
 UNMAPPED_AFTER_SECONDS = 15

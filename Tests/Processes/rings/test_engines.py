@@ -7,6 +7,7 @@ from compose_hosts import ComposeHosts
 from mesh import eventually
 from objects import document
 
+pytestmark = pytest.mark.long
 PODMAN = ("podman", "crun", "netavark", "aardvark-dns", "uidmap", "passt")
 # The hosts are themselves in namespaces, with their files on an overlay.
 PODMAN_SETUP = """printf '%s\\n' '[storage]' 'driver = "vfs"' 'graphroot = "/var/lib/containers/storage"' 'runroot = "/run/containers/storage"' \\

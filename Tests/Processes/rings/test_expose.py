@@ -18,6 +18,7 @@ from acme_lab import DIRECTORY, ZONE, Door, is_listening
 from mesh import eventually
 from paths import ROOT
 
+pytestmark = pytest.mark.long
 JOBS = dict(re.findall(r"^\| (.*?) \| `mesh-node (expose .*)` \|$", (ROOT / "docs/tasks/expose.md").read_text(), re.MULTILINE))
 NAS, INSIDE = "127.0.0.60", "127.0.2.5"
 OF_ISTIO = """{apiVersion: networking.istio.io/v1, kind: Gateway, metadata: {name: plain, namespace: istio-system},

@@ -12,6 +12,8 @@ from capture_lab import obstacle
 from firewall_host import PACKAGES, FirewallHost
 from mesh import eventually
 
+pytestmark = pytest.mark.long
+
 
 @dataclasses.dataclass(frozen=True)
 class Rule:

@@ -25,7 +25,7 @@ from login_provider import Browser, Provider
 from mesh import eventually
 from paths import ROOT
 
-pytestmark = pytest.mark.step
+pytestmark = [pytest.mark.step, pytest.mark.clock, pytest.mark.long]
 
 OUTSIDE, ADDRESS = f"{NETWORK}.1", f"{NETWORK}.100"
 NAME, OBJECTS = "shop.door.test", "shop-door-test"

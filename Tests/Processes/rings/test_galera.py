@@ -7,7 +7,7 @@ from galera_hosts import PACKAGES, TRANSFER_PORT, Galera, Wire, answers_to_a_str
 from mesh import eventually
 from objects import document, stream
 
-pytestmark = pytest.mark.step
+pytestmark = [pytest.mark.step, pytest.mark.long]
 SECRET, ROWS, ROW_BYTES = "card-of-a-customer;", 20_000, 190
 PORTS = (3306, TRANSFER_PORT, 4567, 4568)
 COUNT = f"select count(*) from shop.cards where card like '{SECRET}%'"

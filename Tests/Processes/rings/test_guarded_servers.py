@@ -11,6 +11,7 @@ from guard_lab import API_PORT, GuardLab, api_gateway, http_route, login, passwo
 from mesh import eventually
 from path_spellings import spelling
 
+pytestmark = pytest.mark.long
 PORTS = {"nginx": 9101, "apache": 9102, "tomcat": 9103}
 CADDY_PORT = 9110
 SECRET = "the guarded page"

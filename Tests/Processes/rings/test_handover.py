@@ -15,6 +15,7 @@ from mesh import eventually
 from pages import is_shown
 from paths import ROOT
 
+pytestmark = pytest.mark.long
 PAGE = (ROOT / "docs/tasks/from-nginx.md").read_text()
 HOST = f"shop.{ZONE}"
 NGINX = """user root; pid {folder}/nginx.pid; events {{}}

@@ -9,6 +9,8 @@ from mesh import eventually
 from package_hosts import show
 from paths import APPS, ROOT
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture(scope="module")
 def host(mesh_node, debian_image):

@@ -8,7 +8,7 @@ import pytest
 from mesh import eventually
 from package_hosts import NETWORK, ask, refusal, with_packages
 
-pytestmark = pytest.mark.step
+pytestmark = [pytest.mark.step, pytest.mark.long]
 
 INNER = "10.99.0"
 SECRET = json.dumps({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "kept"}, "stringData": {"key": "value"}})

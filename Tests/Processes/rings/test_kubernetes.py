@@ -20,6 +20,7 @@ from mesh import eventually
 from objects import document, stream
 from paths import APPS, ROOT
 
+pytestmark = pytest.mark.long
 KUBECTLS = ["kubectl-1.20", "kubectl-1.37"]
 APPLY = {"Content-Type": "application/apply-patch+yaml"}
 

@@ -4,8 +4,10 @@ import re
 import shutil
 import subprocess
 
+import pytest
 from paths import ROOT
 
+pytestmark = pytest.mark.long
 MANIFEST = """// swift-tools-version: 6.2
 import PackageDescription
 

@@ -14,7 +14,7 @@ from login_provider import CLIENT_ID, CLIENT_SECRET, Browser
 from login_site import LoginMesh, at_once, url
 from mesh import eventually
 
-pytestmark = pytest.mark.step
+pytestmark = [pytest.mark.step, pytest.mark.long]
 
 
 @pytest.fixture(scope="module")

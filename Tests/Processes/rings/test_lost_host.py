@@ -10,6 +10,7 @@ from lost_host_lab import WAYS, LostHostLab
 from mesh import eventually
 from objects import document
 
+pytestmark = [pytest.mark.clock, pytest.mark.long]
 DENIAL = document("AuthorizationPolicy", "closed", {"action": "DENY", "rules": [{}]})
 
 

@@ -22,6 +22,7 @@ from machines import Machines
 from mesh import eventually
 from objects import GATEWAY, GATEWAY_PORT, document
 
+pytestmark = pytest.mark.clock
 AT_ONCE = 4
 DENY = document("AuthorizationPolicy", "closed", {"selector": AT_GATEWAY, "action": "DENY", "rules": [{}]}, "istio-system", "security.istio.io/v1")
 CASES = {}

@@ -15,6 +15,8 @@ from address_hosts import ADDRESSES, DOOR, PING, LinkHosts, Watch, answers
 from family_hosts import PATIENCE, need_ipv6
 from mesh import eventually
 
+pytestmark = [pytest.mark.clock, pytest.mark.long]
+
 # Seconds of silence. A reload fails no call at all.
 BOUNDS = {"host dies": 2, "killed": 3, "frozen": 3, "drains": 0.2, "stops": 0.2, "reloads": None}
 # The nodes, and those with a gateway. A first node without one is the only voter, and is killed.

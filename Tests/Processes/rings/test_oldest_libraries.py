@@ -34,6 +34,6 @@ def test_every_function_is_there(program):
     assert "3.34.0" in said and "3.0.0" in said
 
 
-@pytest.mark.whole
+@pytest.mark.long
 def test_the_tour(program):
     subprocess.run([ROOT / "scripts/test/tour", program], check=True)

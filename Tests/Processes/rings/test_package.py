@@ -13,7 +13,7 @@ from package_hosts import NETWORK, ask, refusal, show, with_packages
 from paths import APPS
 from steady_load import APPLICATION, ROUTES, answers, no_request_fails, unfinished_request
 
-pytestmark = pytest.mark.step
+pytestmark = [pytest.mark.step, pytest.mark.long]
 
 NETWORK_6 = "2001:db8:"
 GATEWAY = f"{NETWORK}.11"

@@ -16,6 +16,7 @@ from faults import FAULTS
 from mesh import eventually
 from objects import GATEWAY_PORT, document
 
+pytestmark = [pytest.mark.clock, pytest.mark.long]
 AT_ONCE = 14
 # Of the notes that only `status` and `check` have.
 NOTES = {"starting", "draining", "loading", "busy", "configuration", "settings"}

@@ -8,6 +8,7 @@ from capture_lab import obstacle
 from mesh import eventually
 from project_host import PEER, Project, ProjectHost
 
+pytestmark = pytest.mark.long
 LONG = "consumer-of-the-subscriptions-to-all-generic-metrics-of"
 # For each case: the project, and for each calling service what a URL of peer.py gives. {SERVICE@NETWORK} is an address.
 SURVEYS = {

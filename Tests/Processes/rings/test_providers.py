@@ -21,6 +21,7 @@ from mesh import eventually
 from paths import ROOT
 from provider_profiles import CLIENT_ID, CLIENT_SECRET, PROFILES, MockProvider
 
+pytestmark = pytest.mark.long
 PAGE = (ROOT / "docs/tasks/login.md").read_text()
 SCOPES = {row[0]: ",".join(re.findall(r"`(\w+)`", row[2])) for row in (line[2:].split(" | ") for line in PAGE.splitlines() if line.startswith("| "))}
 PRIVATE_CA = textwrap.dedent(re.search(r"^    apiVersion: .*?\n\n", PAGE, re.MULTILINE | re.DOTALL)[0]).replace("login.example.com", f"id.{ZONE}")

@@ -12,7 +12,7 @@ from objects import document
 from paths import APPS, ROOT
 from shop import SITE
 
-pytestmark = pytest.mark.step
+pytestmark = [pytest.mark.step, pytest.mark.long]
 CELL = "python3 /opt/matrix/cell.py"
 SECOND = f"{SITE.rpartition('.')[0]}.99"
 # The listeners of each service. Those without any have a socket unit.

@@ -10,6 +10,8 @@ from load import Load
 from mesh import eventually
 from release_mesh import ReleaseMesh
 
+pytestmark = [pytest.mark.clock, pytest.mark.long]
+
 # By service: its protocol, the manner of v2, and the words of the verdict.
 BAD = {
     "failing": ("http", "failing", "failed"), "flaky": ("http", "flaky", "failed"), "hanging": ("http", "hanging", "failed"),

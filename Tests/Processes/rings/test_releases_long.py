@@ -11,6 +11,8 @@ needs.xds_packages()
 from mesh import eventually
 from release_mesh import ReleaseMesh, service
 
+pytestmark = [pytest.mark.clock, pytest.mark.long]
+
 
 def prepare(mesh, manner, rate=10, nodes=("n2", "n3"), caller="n1"):
     mesh.start()

@@ -15,7 +15,7 @@ from bookinfo_hosts import NETWORK, BookinfoHosts
 from mesh import eventually
 from paths import ROOT
 
-pytestmark = pytest.mark.step
+pytestmark = [pytest.mark.step, pytest.mark.long]
 
 
 @pytest.fixture(scope="module")

@@ -13,7 +13,7 @@ from package_hosts import ask, show
 from paths import APPS, ROOT
 from steady_load import APPLICATION, GATEWAY_PORT, ROUTES, answers, no_request_fails, unfinished_request
 
-pytestmark = pytest.mark.step
+pytestmark = [pytest.mark.step, pytest.mark.long]
 UNIT = "[Service]\nUser=nobody\nExecStart=/usr/bin/python3 /opt/app.py 0.0.0.0 {}\n"
 TRACES = "nft list tables; ip rule; pgrep -l mesh-node || true"
 

@@ -15,6 +15,7 @@ import time
 import pytest
 from mesh import Mesh
 
+pytestmark = [pytest.mark.clock, pytest.mark.long]
 LIMIT, TOLERANCE = 100, 5
 # Seconds by which requests may leave late, and how often a load is tried.
 LATE, TRIES = 0.1, 5

@@ -17,7 +17,7 @@ from objects import document
 from paths import ROOT
 from shop import ADDRESSES, CORE, OUTSIDE, WHOLE, Shop
 
-pytestmark = pytest.mark.step
+pytestmark = [pytest.mark.step, pytest.mark.long]
 
 MANUAL = "docs/reference/differences.md"
 # Each service with its callers.

@@ -14,6 +14,7 @@ from objects import document, mesh_config
 from site_lab import BORDER_PORT, PORTS, STRICT, SiteLoad, allow, await_end, export, laboratory, shared
 from site_network import inside
 
+pytestmark = pytest.mark.long
 step = pytest.mark.step
 WEST_CLIENT = "west.example/ns/default/sa/client"
 

@@ -13,6 +13,7 @@ from mesh import Mesh, eventually
 from objects import document, mesh_config
 from site_lab import APPLICATION, STRICT, allow, export
 
+pytestmark = pytest.mark.long
 TYPES = "type.googleapis.com/envoy.extensions"
 ALPN = ["istio-http/1.1", "istio", "http/1.1"]
 THEIR_CLIENT, THEIR_SERVER = "k8s.example/ns/default/sa/client", "k8s.example/ns/pay/sa/billing"

@@ -23,6 +23,7 @@ from mesh import eventually, has_ended
 from site_lab import BORDER_PORT, PORTS, STRICT, SiteLoad, allow, await_end, export, laboratory, shared
 from site_network import inside, shell
 
+pytestmark = [pytest.mark.clock, pytest.mark.long]
 LIFE = 20
 
 

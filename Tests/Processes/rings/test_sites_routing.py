@@ -16,6 +16,7 @@ from objects import document, mesh_config
 from site_lab import BORDER_PORT, Client, allow, export, laboratory, shared
 from site_network import shell
 
+pytestmark = pytest.mark.long
 HELLO = shared("hello")
 EJECTING = {"consecutive5xxErrors": 2, "interval": "1s", "baseEjectionTime": "10m", "maxEjectionPercent": 100}
 

@@ -22,6 +22,7 @@ from objects import document
 from site_lab import PORTS, SiteLoad, await_end, export, laboratory, shared
 from site_network import inside, shell
 
+pytestmark = [pytest.mark.clock, pytest.mark.long]
 SLOW = 250_000
 
 

@@ -10,6 +10,8 @@ from machines import Machines
 from mesh import Mesh, UnixConnection, eventually
 from objects import document
 
+pytestmark = [pytest.mark.clock, pytest.mark.long]
+
 # A node that starts pulls a few pages before Raft's data arrives, and its link may be replaced. That costs over a megabyte, however
 # much was missed. So the node misses enough for this cost to stay a small part of the limit.
 MISSED = [document("ConfigMap", f"m{number}", version="v1") | {"data": {"text": "x" * 10_000}} for number in range(580)]

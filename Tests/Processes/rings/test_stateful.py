@@ -15,7 +15,7 @@ from mesh import eventually
 from objects import document
 from stateful_system import ADDRESSES, CORE, FLOATING, WHOLE, System
 
-pytestmark = pytest.mark.step
+pytestmark = [pytest.mark.step, pytest.mark.long]
 OPERATOR = "mesh-node exec --service-account operator --"
 CLIENTS = "python3 /opt/clients.py"
 

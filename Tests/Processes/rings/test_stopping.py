@@ -9,8 +9,10 @@ import signal
 import subprocess
 import time
 
+import pytest
 from mesh import Mesh, eventually
 
+pytestmark = pytest.mark.clock
 CLUSTERS = 10
 FIRST_SECONDS = 5
 # A library whose clean-up is as fatal as OpenSSL's can be while other threads run.

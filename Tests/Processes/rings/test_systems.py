@@ -10,6 +10,7 @@ from capture_lab import CURL, PROGRAMS, Host, as_unit, shell
 from mesh import eventually
 from paths import ROOT
 
+pytestmark = pytest.mark.long
 ADDRESS = "192.0.2.11"
 MONITORING = "/usr/share/mesh-node/monitoring"
 

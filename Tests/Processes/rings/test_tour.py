@@ -3,7 +3,10 @@
 import os
 import subprocess
 
+import pytest
 from paths import ROOT
+
+pytestmark = pytest.mark.clock
 
 
 def test_killed_processes_that_end_late_come_back(mesh_node, tmp_path):

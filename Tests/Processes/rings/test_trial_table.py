@@ -9,6 +9,7 @@ from objects import document
 from paths import APPS
 from trial_scene import Scene, eventually, outcome
 
+pytestmark = [pytest.mark.clock, pytest.mark.long]
 APPLICATION = [sys.executable, f"{APPS}/trial_table_app.py"]
 TO_API = {"route": [{"destination": {"host": "api"}}]}
 

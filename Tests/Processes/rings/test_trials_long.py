@@ -7,6 +7,7 @@ import needs
 import pytest
 from trial_scene import ALLOW_ALL, DENY_ALL, LOST_ROUTE, Scene, eventually, outcome, side_by_side  # noqa: F401
 
+pytestmark = [pytest.mark.clock, pytest.mark.long]
 STRICT = "apiVersion: security.istio.io/v1\nkind: PeerAuthentication\nmetadata: {name: default}\nspec: {mtls: {mode: STRICT}}\n"
 GATEWAY = """
 apiVersion: networking.istio.io/v1

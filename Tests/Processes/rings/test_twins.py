@@ -19,6 +19,7 @@ from twin_lab import LabProcess, as_text, make_files
 from twin_play import Twins
 from violations import seeds_of
 
+pytestmark = pytest.mark.clock
 FIXED = "1-60,70306,70463,80287,90249,100159,100514,110178,120647,130378,131486"
 SHRUNK_MAX = 5
 

@@ -6,6 +6,8 @@ import pytest
 from fleet import APPLICATION_PORT, Fleet, apply, wait_for_calls
 from server import Server
 
+pytestmark = [pytest.mark.clock, pytest.mark.long]
+
 
 @pytest.fixture
 def fleet(last_release):

@@ -22,6 +22,7 @@ from http2_peer import HTTP2Peer
 from objects import document, mesh_config
 from xds_mesh import SIDECAR, XDSMesh, becomes
 
+pytestmark = pytest.mark.long
 NODE_PORT, ENVOY_PORT = 15008, 15908
 CASES = needs.CONFORMANCE / "istio/security/authz/cases.json"
 GROUPS = json.loads(CASES.read_text()) if CASES.exists() else []

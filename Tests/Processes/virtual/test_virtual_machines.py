@@ -23,7 +23,7 @@ from objects import document
 from paths import ROOT
 from virtual_machines import PACKAGES, PATIENCE, Machine, Machines
 
-pytestmark = pytest.mark.step
+pytestmark = [pytest.mark.step, pytest.mark.clock, pytest.mark.long]
 
 README = re.findall(r"^n(\d)\$ (.*)$", (ROOT / "README.md").read_text(), re.M)
 FILE = "/etc/mesh/cluster.json"
