@@ -1,6 +1,6 @@
 """The figures of sites and guests, and their chaos: 80 ms round trip, 1 % loss each way, NAT, the same addresses on both sides.
 
-Only --timed judges the figures, and runs at full length: see `make sites` and `make chaos-sites`.
+Only --timed judges the figures, and runs at full length. --minutes sets the length of the chaos.
 """
 
 import collections

@@ -1,4 +1,4 @@
-"""The trials that take many nodes or minutes: `make trials`."""
+"""The trials that take many nodes or minutes."""
 
 import sys
 import time
