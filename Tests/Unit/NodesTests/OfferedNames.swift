@@ -1,4 +1,3 @@
-import AdminProtocol
 import FeatureSupport
 import Telemetry
 
@@ -8,23 +7,7 @@ import Telemetry
 
 /// The routes, metrics and finding codes of the program.
 enum OfferedNames {
-  struct Route {
-    let method: String
-    let path: String
-    let permission: String
-    let bodyTypes: [String]
-
-    var name: String { "\(method) \(path)" }
-
-    init<Node>(_ handler: AdminHandler<Node>) {
-      method = handler.method
-      path = handler.path
-      permission = handler.permission.rawValue
-      bodyTypes = ["\(handler.bodyTypes.request)", "\(handler.bodyTypes.response)"]
-    }
-  }
-
-  static let routes: [Route] = AdminHandler<NodeServices>.all.map { Route($0) } + SitesFeature.routes.map { Route($0) }
+  static let routePaths: [String] = AdminHandler<NodeServices>.all.map(\.path) + SitesFeature.routes.map(\.path)
 
   static let metrics: [Metric] = Mirror(reflecting: Metric.catalogue).children.compactMap { $0.value as? Metric }
 

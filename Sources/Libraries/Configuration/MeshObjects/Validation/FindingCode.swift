@@ -1,7 +1,7 @@
 extension Finding {
   /// Every code of a finding: Istio's (`pkg/config/analysis/msg/messages.yaml`), then the mesh's own. They are text, since a newer
   /// node may send one that is not known here.
-  /// Add a new code to the list in the tests' `OfferedNames` too, from which it gets into the record of releases.
+  /// Add a new code to the list in the tests' `OfferedNames` too, which is compared with the manual.
   public enum Code {
     static let deprecated: String = "IST0002"
     package static let referenceNotFound: String = "IST0101"

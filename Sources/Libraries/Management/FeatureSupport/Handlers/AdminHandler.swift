@@ -29,8 +29,6 @@ package struct AdminHandler<Node: Sendable>: Sendable {
   package let method: String
   package let path: String
   package let permission: AdminPermission
-  /// The types of the route, by which tests find the fields of its JSON.
-  package let bodyTypes: (request: Any.Type, response: Any.Type)
   /// Returns nil after it has opened a stream.
   package let run: @Sendable (AdminCall<Node>) async throws -> HTTPResponse?
   package private(set) var auditedAction: String?
@@ -45,7 +43,6 @@ package struct AdminHandler<Node: Sendable>: Sendable {
     method = route.method
     path = route.path
     permission = route.permission
-    bodyTypes = (Request.self, Response.self)
     self.run = run
   }
 
@@ -113,7 +110,6 @@ extension AdminHandler where Node == Void {
     method = handler.method
     path = handler.path
     permission = handler.permission
-    bodyTypes = handler.bodyTypes
     run = {
       try await handler.run(AdminCall(node: part, request: $0.request, exchange: $0.exchange, permissions: $0.permissions))
     }
