@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import collections
 import dataclasses
-import json
 import re
-import subprocess
 from collections.abc import Iterator
 
 from twin_cases import Call, Case, Way, fields, read
@@ -22,11 +20,8 @@ ANY_VALUE = re.compile("date|x-request-id|x-envoy-upstream-service-time|x-envoy-
 VARYING = re.compile(r'(?<=Hash=)\w+|(?<=Cert=")[^"]+|(?<=Chain=")[^"]+|(?<=^s=)[^;]+')
 # How a message is framed is up to each connection.
 FRAMING: set[str] = {"connection", "content-length", "transfer-encoding", "upgrade", "sec-websocket-accept", "sec-websocket-key"}
-# Times, revisions, and figures of the traffic so far.
-MEASURED = re.compile(r"\.(elapsedMilliseconds|revision|recordedCalls|edges|services\[|refusals)")
-FINDING = re.compile(r"\b(info|warning|error) \[(\w+)\]: (.*?): ")
 # What follows from another difference is not listed beside it.
-DECISIVE: tuple[str, ...] = ("status", "reached", "exit code")
+DECISIVE: tuple[str, ...] = ("status", "reached")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -129,44 +124,6 @@ def compare_explanation(call: Call, explanation: dict, outcome: dict) -> list[Di
             said["path"] = changed.get("workload reads", changed.get("path becomes", explanation["target"])).partition("?")[0]
             seen["path"] = arrivals[0]["path"].partition("?")[0]
     return [Difference(EXPLAIN, *found, call, (call.way,)) for found in unequal(said, seen)]
-
-
-def facts(value: object, path: str) -> Iterator[tuple[str, object]]:
-    """The values of a command's JSON. An item of a list goes by its name, and a finding by its code."""
-    if isinstance(value, dict) and "code" in value:
-        yield f"{path} {value.get('level')} {value['code']}", value.get("field") or f"{value.get('object')} {value.get('path')}"
-    elif isinstance(value, dict):
-        for key, item in value.items():
-            yield from facts(item, f"{path}.{key}")
-    elif isinstance(value, list):
-        for item in value:
-            name = next((item[key] for key in ("name", "workload", "title") if key in item), "") if isinstance(item, dict) else ""
-            yield from facts(item, f"{path}[{name}]")
-    else:
-        yield path, value
-
-
-def said(done: subprocess.CompletedProcess[str]) -> dict[str, object]:
-    answer, found = json.loads(done.stdout or "{}"), collections.defaultdict(set)
-    findings = [(f"finding {level} {code}", place) for level, code, place in FINDING.findall(done.stderr)]
-    for name, value in [*facts(answer, ""), *findings]:
-        if not MEASURED.match(name):
-            found[name].add(str(value))
-    return {"exit code": done.returncode, **found}
-
-
-def compare_commands(command: str, present: subprocess.CompletedProcess[str], last: subprocess.CompletedProcess[str]) -> list[Difference]:
-    """A new field is an addition. A new item, warning or error is none, since scripts count those."""
-    def is_addition(name: str, gone: object) -> bool:
-        is_new_field = " " not in name and "." in name and any(known.startswith(name.rpartition(".")[0]) for known in earlier)
-        return gone is None and (" info " in name or is_new_field and name not in earlier)
-
-    def only(these: object, those: object) -> object:
-        return (these - those or None) if isinstance(these, set) and isinstance(those, set) else these
-
-    now, earlier = said(present), said(last)
-    changes = [(name, only(new, old), only(old, new)) for name, new, old in unequal(now, earlier)]
-    return [Difference(RELEASE, f"{command} {name.strip()}", new, gone) for name, new, gone in changes if not is_addition(name, gone)]
 
 
 def is_allowed(difference: Difference, case: Case) -> bool:

@@ -17,11 +17,9 @@ import json
 import multiprocessing
 import os
 import pathlib
-import signal
 import socket
 import ssl
 import subprocess
-import sys
 import time
 from concurrent import futures
 
@@ -38,7 +36,6 @@ from two_hosts import CLOSED, OUTSIDE, WEB_USER, TwoHosts, as_user, open_tunnel
 Question = tuple[Call, Way]
 ENVOY: list[str] = ["--envoy=envoy", "--envoy=--concurrency", "--envoy=1", "--envoy=--drain-time-s", "--envoy=0"]
 PORTS: list[str] = ["--port", "grpc=8081", "--port", "tcp=8082", "--port", "8083", "--port", "tls=8084"]
-JOB_PORT: int = 8100
 PLUGIN: str = """(module
   (import "env" "proxy_add_header_map_value" (func $add (param i32 i32 i32 i32 i32) (result i32)))
   (memory (export "memory") 1)
@@ -144,8 +141,8 @@ class TwinLab(TwoHosts):
         context.set_alpn_protocols(protocols)
         return context
 
-    def serve(self, objects: list[dict], questions: list[Question]) -> subprocess.CompletedProcess[str]:
-        """Replaces the configuration, after opening the connections that are to be older. Returns the ended `apply`."""
+    def serve(self, objects: list[dict], questions: list[Question]) -> bool:
+        """Replaces the configuration, after opening the connections that are to be older. Returns whether it was accepted."""
         while self._open_before:
             self._open_before.popitem()[1].close()
         if self._served:
@@ -159,7 +156,7 @@ class TwinLab(TwoHosts):
         self._served = text if done.stdout else ""
         for node in self.addresses if self._is_envoy else ():
             eventually(lambda: "stale" not in json.dumps(self.json("status", node=node)["xdsClients"]), "the Envoys have answered", 60)
-        return done
+        return bool(done.stdout)
 
     def answer(self, questions: list[Question], pause: float) -> dict[Question, dict]:
         numbers = {question: str(next(self._numbers)) for question in questions}
@@ -231,25 +228,6 @@ class TwinLab(TwoHosts):
 
         return {call: explanation(call) for call in calls}
 
-    def report(self, *arguments: str, stdin: str = "") -> subprocess.CompletedProcess[str]:
-        return self.attempt(*arguments, "-o", "json", stdin=stdin)
-
-    def change_job(self, service: str, step: str) -> None:
-        """Starts, stops or crashes a workload on n2, or runs one that fails before it listens. Returns when n1 knows."""
-        def is_healthy() -> bool:
-            return any(one.get("service") == service and one["health"] == "healthy" for one in self.json("workloads"))
-
-        if step == "start":
-            self.run(service, JOB_PORT, ["sh", "-c", f"echo $$ >job.pid; exec {sys.executable} -m http.server {JOB_PORT}"], "n2", ["--protocol", "http"])
-        elif step == "fail":
-            self.run(service, JOB_PORT, ["false"], "n2").wait()
-        elif step == "stop":
-            self.stop(f"run-{service}-n2")
-        else:
-            os.kill(int(pathlib.Path(self.directory, "job.pid").read_text()), signal.SIGKILL)
-            self.processes[f"run-{service}-n2"].wait()
-        eventually(lambda: is_healthy() == (step == "start"), f"n1 knows of the {step}", 120)
-
 
 class LabProcess:
     """A `TwinLab` in a process of its own, with its own hosts. So several have the same addresses, and work at once."""
@@ -268,9 +246,9 @@ class LabProcess:
         with self._pool:
             self._pool.submit(LabProcess._close).result()
 
-    def start(self, method: str, *arguments: object, **options: object) -> futures.Future:
+    def start(self, method: str, *arguments: object) -> futures.Future:
         self._opening.result()
-        return self._pool.submit(LabProcess._call, method, *arguments, **options)
+        return self._pool.submit(LabProcess._call, method, *arguments)
 
     @staticmethod
     def _open(*arguments: object) -> None:
@@ -282,8 +260,8 @@ class LabProcess:
             raise RuntimeError(LabProcess._lab.logs()) from error
 
     @staticmethod
-    def _call(method: str, *arguments: object, **options: object) -> object:
-        return getattr(LabProcess._lab, method)(*arguments, **options)
+    def _call(method: str, *arguments: object) -> object:
+        return getattr(LabProcess._lab, method)(*arguments)
 
     @staticmethod
     def _close() -> None:

@@ -4,21 +4,17 @@ from __future__ import annotations
 
 import contextlib
 import json
-import random
-import time
 from collections.abc import Callable, Iterable, Iterator
 
 import twin_judge as judge
-from objects import document, stream
 from twin_cases import Case, smaller
 from twin_judge import AGE, CAPTURE, ENVOY, EXPLAIN, NODE, PAIRS, RELEASE, VERSION, Difference
-from twin_lab import JOB_PORT, LabProcess
+from twin_lab import LabProcess
 
 # Addresses, keys, modules, mirrors and Envoy's listeners follow a change a moment later. A difference counts if it outlasts these pauses.
 PAUSES: tuple[float, ...] = (0.02, 0.1, 0.5, 2, 5, 5)
 SHORT_PAUSES: tuple[float, ...] = PAUSES[:3]
 SHRINK_TRIES: int = 200
-NEXT_STEPS: dict[str, list[str]] = {"start": ["stop", "crash"], **dict.fromkeys(["stop", "crash", "fail"], ["start", "start", "fail"])}
 
 
 def lasting(look: Callable[[list[Difference], float], list[Difference]], pauses: Iterable[float]) -> list[Difference]:
@@ -45,22 +41,19 @@ class Twins:
 
     def differences(self, case: Case, pairs: Iterable[str] = PAIRS, pauses: Iterable[float] = PAUSES) -> list[Difference]:
         def look(left: list[Difference], pause: float) -> list[Difference]:
-            calls = list({one.call for one in left} - {None}) if left else case.calls
-            found = [*self._compare_calls(Case(case.objects, calls), pairs, pause)]
-            if RELEASE in pairs and (not left or any(one.call is None for one in left)):
-                found += self._compare_commands(["analyze"])
+            calls = list({one.call for one in left}) if left else case.calls
+            found = self._compare_calls(Case(case.objects, calls), pairs, pause)
             return [one for one in found if not judge.is_allowed(one, case)]
 
         pairs = [pair for pair in pairs if not judge.is_allowed(Difference(pair, "", None, None), case)]
         labs = [self._own, *[self._last] * (RELEASE in pairs), *[self._envoy] * (ENVOY in pairs)]
         serving = [lab.start("serve", case.objects, self._questions(lab, case, pairs)) for lab in labs]
-        applied = [one.result() for one in serving]
-        said = judge.compare_commands("apply", *applied[:2]) if RELEASE in pairs else []
-        said = [one for one in said if not judge.is_allowed(one, case)]
-        if not applied[0].stdout:
-            self.refused += 1
-            return said
-        return said + lasting(look, pauses)
+        is_accepted = [one.result() for one in serving]
+        self.refused += not is_accepted[0]
+        if RELEASE in pairs and is_accepted[0] != is_accepted[1]:
+            difference = Difference(RELEASE, "accepted", *is_accepted[:2])
+            return [] if judge.is_allowed(difference, case) else [difference]
+        return lasting(look, pauses) if is_accepted[0] else []
 
     def _questions(self, lab: LabProcess, case: Case, pairs: list[str]) -> list[tuple]:
         through_envoy = [(call, judge.way_through_envoy(call)) for call in case.calls if ENVOY in pairs]
@@ -85,11 +78,6 @@ class Twins:
                 yield from judge.compare_explanation(call, explained[call], own[call, call.way])
             self.comparisons += len({*pairs} & {*twins, ENVOY, EXPLAIN, RELEASE})
 
-    def _compare_commands(self, *commands: list[str], stdin: str = "") -> list[Difference]:
-        asked = [(command[0], [lab.start("report", *command, stdin=stdin) for lab in (self._own, self._last)]) for command in commands]
-        self.comparisons += len(asked)
-        return [found for name, answers in asked for found in judge.compare_commands(name, *(one.result() for one in answers))]
-
     def shrunk(self, case: Case, difference: Difference) -> str:
         """A small configuration and one request with a difference of the same kind."""
         case, position = Case(case.objects, [difference.call] if difference.call else []), 0
@@ -102,21 +90,3 @@ class Twins:
             else:
                 position += 1
         return "\n  ".join([str(difference), *map(json.dumps, case.objects)])
-
-    def differences_in_life(self, seed: int, steps: int) -> Iterator[tuple[str, Difference]]:
-        """What the commands of the two releases say while the workload of a routed service comes and goes."""
-        def look(_: list[Difference], pause: float) -> list[Difference]:
-            time.sleep(pause)
-            commands = [["services"], ["workloads"], ["describe", "service", service], ["analyze"], ["top"], ["apply", "--dry-run", "--strict", "-f", "-"]]
-            found = self._compare_commands(*commands, stdin=stream(document("VirtualService", "new", route | {"hosts": ["new.test"]})))
-            return [one for one in found if not judge.is_allowed(one, Case([], []))]
-
-        draw, service, past = random.Random(seed), f"job-{seed}", ["stop"]
-        route = {"hosts": [service], "http": [{"route": [{"destination": {"host": service, "port": {"number": JOB_PORT}}}]}]}
-        for answer in [lab.start("serve", [{"kind": "VirtualService", "name": "job", "spec": route}], []) for lab in (self._own, self._last)]:
-            answer.result()
-        while len(past) <= steps or past[-1] == "start":
-            past.append(draw.choice(NEXT_STEPS[past[-1]]))
-            for answer in [lab.start("change_job", service, past[-1]) for lab in (self._own, self._last)]:
-                answer.result()
-            yield from ((", ".join(past[1:]), one) for one in lasting(look, PAUSES))

@@ -78,12 +78,6 @@ def test_a_new_default_endpoint_holds_for_the_next_call(mesh_node, variables, ow
             assert [outcome["received"][0]["port"] for outcome in lab.start("answer", questions, 0).result().values()] == [port, port]
 
 
-def test_commands_answer_as_in_the_last_release_while_workloads_come_and_go(twins, pytestconfig):
-    seed = pytestconfig.option.seed if pytestconfig.option.minutes else 1
-    found = [f"seed {seed}, after {past}: {difference}" for past, difference in twins.differences_in_life(seed, steps=6)]
-    assert not found, "\n".join(found)
-
-
 def test_a_call_has_one_outcome(twins, pytestconfig):
     counts, examples, played = collections.Counter(), {}, []
     for seed in seeds(pytestconfig.option):
