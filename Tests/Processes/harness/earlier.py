@@ -1,7 +1,4 @@
-"""Earlier versions of the program. Run as a program, this unpacks or builds the last release, or the commits that are named.
-
-usage: earlier.py [COMMIT...]
-"""
+"""The last release. Run as a program, this unpacks its package, or else builds its commit."""
 
 from __future__ import annotations
 
@@ -17,11 +14,12 @@ from paths import ROOT
 
 LAST_RELEASE: str = "941f0839"
 BUILT: pathlib.Path = ROOT / ".build/earlier"
-# It has COMMIT/mesh-node.deb for the releases that need no build.
+# It has COMMIT/mesh-node.deb of the last release, and data/COMMIT.tgz with what each release has stored.
 RELEASED: pathlib.Path = pathlib.Path(os.environ.get("MESH_RELEASED") or ROOT / ".build/released")
+PACKAGE: pathlib.Path = RELEASED / LAST_RELEASE / "mesh-node.deb"
 # What the program is made of.
 INPUTS: tuple[str, ...] = ("Sources", "Package.swift")
-# Whole modules without the optimiser take less than half the time of a debug build. Versions before 0.3.0 know no MESH_UNOPTIMISED.
+# Whole modules without the optimiser take less than half the time of a debug build.
 BUILD: list[str] = [str(ROOT / "scripts/build/compile"), "-c", "release", "--product", "mesh-node", "-debug-info-format", "none",
                     "-Xswiftc", "-Onone", "-Xswiftc", "-no-emit-module-separately-wmo"]
 
@@ -36,37 +34,38 @@ def git(*arguments: str) -> str | None:
     return done.stdout.strip() if done.returncode == 0 else None
 
 
-def commit_of(source: str) -> str:
-    if commit := git("rev-parse", "--verify", f"{source}^{{commit}}"):
-        return commit
+def require_history() -> None:
+    if git("rev-parse", "--verify", f"{LAST_RELEASE}^{{commit}}"):
+        return
     if git("rev-parse", "--is-shallow-repository") != "false":
-        raise NoHistory(f"this machine has no commit {source}: that takes a whole clone (git fetch --unshallow)")
-    raise ValueError(f"'{source}' is neither a program nor a commit of this repository")
+        raise NoHistory(f"this machine has no commit {LAST_RELEASE}: that takes a whole clone (git fetch --unshallow)")
+    raise ValueError(f"'{LAST_RELEASE}' is no commit of this repository")
 
 
-def has_these_sources(commit: str) -> bool:
-    return git("diff", "--name-only", commit, "--", *INPUTS) == "" and git("ls-files", "--others", "--exclude-standard", *INPUTS) == ""
+def has_these_sources() -> bool:
+    return git("diff", "--name-only", LAST_RELEASE, "--", *INPUTS) == "" and git("ls-files", "--others", "--exclude-standard", *INPUTS) == ""
 
 
-def check_out(commit: str, tree: str) -> None:
-    subprocess.run(["tar", "-x", "-C", tree], input=subprocess.check_output(["git", "-C", ROOT, "archive", commit]), check=True)
+def check_out(tree: str, *paths: str) -> None:
+    require_history()
+    subprocess.run(["tar", "-x", "-C", tree], input=subprocess.check_output(["git", "-C", ROOT, "archive", LAST_RELEASE, *paths]), check=True)
 
 
-def build(commit: str, tree: str) -> str:
-    print(f"building {commit}", flush=True)
-    check_out(commit, tree)
+def build(tree: str) -> str:
+    print(f"building {LAST_RELEASE}", flush=True)
+    check_out(tree)
     subprocess.run(BUILD, cwd=tree, env=os.environ | {"MESH_DEMO_BUILD": "1", "MESH_UNOPTIMISED": "1"}, check=True)
     return f"{tree}/.build/release/mesh-node"
 
 
-def unpack(package: pathlib.Path, tree: str) -> str:
-    subprocess.run(["dpkg-deb", "--extract", package, tree], check=True)
+def unpack(tree: str) -> str:
+    subprocess.run(["dpkg-deb", "--extract", PACKAGE, tree], check=True)
     return f"{tree}/usr/bin/mesh-node"
 
 
-def kept(name: str, make: Callable[[str], str]) -> str:
-    """Makes a program once, in a temporary folder, and keeps it alone."""
-    program = BUILT / name / "mesh-node"
+def kept(make: Callable[[str], str]) -> str:
+    """Makes the program once, in a temporary folder, and keeps it alone."""
+    program = BUILT / LAST_RELEASE / "mesh-node"
     program.parent.mkdir(parents=True, exist_ok=True)
     with open(program.with_name("lock"), "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
@@ -77,19 +76,20 @@ def kept(name: str, make: Callable[[str], str]) -> str:
 
 
 def program_of(source: str, present: str) -> str:
-    """`source` is a program or a commit. `present` is the program of the working tree, and stands for a commit with the same sources."""
+    """`source` is a program or `LAST_RELEASE`. `present` is the program of the working tree, and stands for a release with the same sources."""
     if os.path.isfile(source):
         return os.path.abspath(source)
-    if (package := RELEASED / source[:len(LAST_RELEASE)] / "mesh-node.deb").exists() and source.isalnum():
-        return kept(source, lambda tree: unpack(package, tree))
-    commit = commit_of(source)
-    return present if has_these_sources(commit) else kept(commit, lambda tree: build(commit, tree))
+    if source != LAST_RELEASE:
+        raise ValueError(f"'{source}' is neither a program nor the last release")
+    if PACKAGE.exists():
+        return kept(unpack)
+    require_history()
+    return present if has_these_sources() else kept(build)
 
 
 if __name__ == "__main__":
     try:
-        for source in sys.argv[1:] or [LAST_RELEASE]:
-            print(f"{source}: {program_of(source, 'has the sources of the working tree')}")
+        print(f"{LAST_RELEASE}: {program_of(LAST_RELEASE, 'has the sources of the working tree')}")
     except NoHistory as reason:
         print(f"skipped: {reason}")
     except (ValueError, subprocess.CalledProcessError) as error:

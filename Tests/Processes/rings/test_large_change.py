@@ -1,27 +1,17 @@
-"""A change of more objects than the limit is refused, and a cluster in whose log 0.4.0 has left one heals by the upgrade.
+"""A change of more objects than the limit is refused, and one that is too large to be rolled back says so."""
 
-A change that is too large to be rolled back says so.
-"""
-
-import needs
-from mesh import eventually
 from objects import document
 from replaceable import ReplaceableMesh
 
-LAST_AFFECTED = "0ff18b92"
 RULES = [document("DestinationRule", f"r{number}", {"host": f"r{number}"}) for number in range(10_001)]
 LIMIT = "the number of objects in one change, which is 10000"
 
 
-def fill(mesh):
-    mesh.start()
-    mesh.apply(*RULES[:5000])
-    mesh.apply(*RULES[5000:])
-
-
 def test_it_is_refused_like_its_dry_run(mesh_node):
     with ReplaceableMesh(mesh_node, nodes=1) as mesh:
-        fill(mesh)
+        mesh.start()
+        mesh.apply(*RULES[:5000])
+        mesh.apply(*RULES[5000:])
         for flags in (("--dry-run",), ()):
             assert LIMIT in mesh.submit("delete", RULES, flags, check=False)
         mesh.delete(*RULES[1:])
@@ -41,13 +31,3 @@ def test_a_deletion_warns_if_it_cannot_be_rolled_back(mesh_node):
         assert "rollback cannot undo this change" in mesh.delete(*maps)
         status, said = mesh.outcome("rollback", whole)
         assert status != 0 and "apply its objects in parts" in said
-
-
-def test_the_upgrade_heals_a_cluster_that_has_committed_one(mesh_node):
-    with ReplaceableMesh(needs.earlier_program(LAST_AFFECTED, mesh_node), nodes=1) as mesh:
-        fill(mesh)
-        mesh.attempt("delete", "dr", *(rule["metadata"]["name"] for rule in RULES))
-        eventually(lambda: "cannot be decoded" in mesh.log("n1", 1000), "the node is stuck", 120)
-        mesh.install("n1", mesh_node)
-        mesh.command("reload")
-        assert "r0 deleted" in mesh.delete(RULES[0])

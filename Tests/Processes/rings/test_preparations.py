@@ -1,4 +1,4 @@
-"""What rings need before they run: downloads that fail at first, and earlier versions in a clone that lacks them."""
+"""What rings need before they run: downloads that fail at first, and the last release in a clone that lacks it."""
 
 import os
 import pathlib
@@ -8,6 +8,7 @@ import sys
 
 import namespaces
 import pytest
+from earlier import LAST_RELEASE
 from paths import ROOT
 
 # Fails as often as FAILURES says. An update of apt's lists is not counted.
@@ -99,9 +100,11 @@ def test_a_clone_of_git_for_windows_has_the_same_bytes(tree, tmp_path_factory):
     assert [name for name in git(tree, "ls-files").splitlines() if (tree / name).read_bytes() != (clone / name).read_bytes()] == []
 
 
-def test_an_earlier_version_is_skipped_only_where_history_is_missing(tree, tmp_path_factory):
+def test_the_last_release_is_skipped_only_where_history_is_missing(tree, tmp_path_factory):
     def prepare(folder, source):
-        done = subprocess.run([sys.executable, folder / "Tests/Processes/harness/earlier.py", source], capture_output=True, text=True)
+        script = folder / "Tests/Processes/harness/earlier.py"
+        script.write_text((ROOT / script.relative_to(folder)).read_text().replace(LAST_RELEASE, source))
+        done = subprocess.run([sys.executable, script], capture_output=True, text=True)
         return done.returncode, done.stdout + done.stderr
 
     git(tree, "init")
@@ -111,6 +114,6 @@ def test_an_earlier_version_is_skipped_only_where_history_is_missing(tree, tmp_p
     git(tree, "commit", "--allow-empty", "-m", "second")
     git(tree, "clone", "--depth=1", tree.as_uri(), shallow := tmp_path_factory.mktemp("shallow"))
     assert prepare(tree, first) == (0, f"{first}: has the sources of the working tree\n")
-    assert prepare(tree, "typo") == (1, "error: 'typo' is neither a program nor a commit of this repository\n")
+    assert prepare(tree, "typo") == (1, "error: 'typo' is no commit of this repository\n")
     status, said = prepare(shallow, first)
     assert status == 0 and said.startswith(f"skipped: this machine has no commit {first}")
