@@ -6,110 +6,15 @@ Blocks marked `console` are for several hosts, and have rings of their own.
 page_steps.py adds what a reader does unasked, such as waiting for a server to start.
 """
 
-import json
-import os
-import re
-import select
-import subprocess
-import time
-from pathlib import Path
-
-import needs
 import pytest
+from page_player import play
 from page_steps import as_script
-from pages import is_shown
 from paths import ROOT
 
 TASKS = ROOT / "docs" / "tasks"
 PAGES = sorted(page.stem for page in TASKS.glob("*.md") if "```sh\n" in page.read_text())
-# Only ends a block that would never finish.
-BLOCK_SECONDS = 120
-END = "end of the block, status"
-
-START_DEMO = """
-ip link set lo up
-mesh-node demo {options} >demo.log 2>&1 &
-until grep -qs 'the page is served' demo.log; do kill -0 $! && sleep 0.1; done
-until [ "$(mesh-node services | grep -c ' healthy')" = 12 ]; do sleep 0.1; done
-"""
-
-
-class Shell:
-    """A bash with a network and process ids of its own: the pages' fixed ports are free, and its end ends all that it started."""
-
-    def __init__(self, mesh_node, folder):
-        unshare = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child", *(["--map-root-user"] if os.geteuid() else [])]
-        probe = subprocess.run([*unshare, "true"], capture_output=True, text=True)
-        if probe.returncode:
-            pytest.skip(f"needs namespaces: {probe.stderr.strip()}")
-        self.folder = folder
-        self.process = subprocess.Popen(
-            [*unshare, "bash", "-e"],
-            cwd=folder,
-            env={"PATH": f"{os.path.dirname(mesh_node)}:{os.environ['PATH']}:/usr/sbin", "HOME": str(Path.home())},
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-        )
-
-    def run(self, commands):
-        """Returns the output of the commands; fails the test when one of them fails."""
-        self.process.stdin.write(f'{{\n{commands}}} </dev/null\necho "{END} $?"\n'.encode())
-        self.process.stdin.flush()
-        output = b""
-        deadline = time.monotonic() + BLOCK_SECONDS
-        while not (end := re.search(rf"{END} (\d+)\n".encode(), output)):
-            is_readable = select.select([self.process.stdout], [], [], max(0, deadline - time.monotonic()))[0]
-            more = os.read(self.process.stdout.fileno(), 65536) if is_readable else b""
-            if not more:
-                pytest.fail(f"{'failed' if is_readable else 'hangs'}:\n{commands}\n{output.decode()}\n{self.logs()}", pytrace=False)
-            output += more
-        assert end[1] == b"0", commands + output.decode()
-        return output[: end.start()].decode()
-
-    def logs(self):
-        files = [self.folder / "demo.log", *sorted(self.folder.glob(".mesh/logs/*.log"))]
-        return "".join(f"---- {file.name}\n{file.read_text(errors='replace')[-600:]}" for file in files if file.exists())
-
-    def close(self):
-        self.process.kill()
-        self.process.communicate()
-
-
-@pytest.fixture
-def shell(mesh_node, tmp_path_factory, name):
-    options = re.search(r'with `mesh-node demo (--.*?)`', (TASKS / f"{name}.md").read_text())
-    # A short name: the path of a node's socket has at most 107 bytes.
-    shell = Shell(mesh_node, tmp_path_factory.mktemp("task"))
-    try:
-        shell.run(START_DEMO.format(options=options[1] if options else ""))
-        yield shell
-    finally:
-        shell.close()
-
-
-def steps(page):
-    """The page's commands, each block with the output that the page shows for it."""
-    found = []
-    for language, body in re.findall(r"^```(\w*)\n(.*?)^```$", page, re.MULTILINE | re.DOTALL):
-        if language == "sh":
-            found.append([body, ""])
-        elif language != "console":
-            assert language == "text" and found and not found[-1][1], f"neither commands nor their output:\n{body}"
-            found[-1][1] = body
-    return found
-
-
-def objects(shell):
-    return {(item["kind"], item["metadata"]["name"]) for item in json.loads(shell.run("mesh-node get all -A -o json\n"))["items"]}
 
 
 @pytest.mark.parametrize("name", PAGES)
-def test_page(name, shell):
-    if name == "certificates":
-        needs.programs("pebble")
-    before = objects(shell)
-    for commands, shown in steps(as_script(name, (TASKS / f"{name}.md").read_text())):
-        output = shell.run(commands)
-        assert not shown or is_shown(output, shown), f"{commands}\nprints\n{output}\nand the page shows\n{shown}"
-    assert objects(shell) == before, "the page has to leave the demo as it found it, for the next page"
+def test_page(name, mesh_node, tmp_path_factory):
+    play(name, as_script(name, (TASKS / f"{name}.md").read_text()), mesh_node, tmp_path_factory)
