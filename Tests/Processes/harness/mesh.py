@@ -252,7 +252,7 @@ class Mesh:
             status = self.json("status", node=node, timeout=30)
         except Exception:
             return False
-        return bool(status.get("isReady", status.get("ready")))
+        return status["ready"]
 
     def run(self, service, port, command, node="n2", options=()):
         """Starts COMMAND as a workload of the mesh; returns the process of `mesh-node run`."""

@@ -124,6 +124,12 @@ def earlier_program(source: str, present: str) -> str:
         pytest.skip(str(reason))
 
 
+def released(path: pathlib.Path) -> pathlib.Path:
+    """`path` lies in `earlier.RELEASED`."""
+    skip_if(None if path.exists() else f"no released data: set MESH_RELEASED to the folder that has {path.relative_to(earlier.RELEASED)}")
+    return path
+
+
 def debian_image(packages: Sequence[str] = (), base: str = debian.IMAGE) -> str:
     skip_if(namespaces.bridge_obstacle())
     with namespaces.machine_network():

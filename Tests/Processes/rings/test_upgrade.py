@@ -1,69 +1,99 @@
-"""Upgrades three nodes one by one under load, and changes the configuration while versions are mixed. Then hardens the cluster."""
+"""Upgrades a cluster of the last release that has every kind of state, hardens it, and goes back: node by node, and under load.
+
+`mesh.program` stays the last release: its commands and its `run` have to work with new nodes.
+"""
 
 import contextlib
-import json
-import shutil
-import subprocess
+import os
 
+import needs
 import pytest
+from every_state import NODES, WORKER, FullMesh, objects
 from mesh import Mesh, eventually
 from replaceable import ReplaceableMesh
-from steady_load import ROUTES, answers, no_request_fails
-
-NODES = ("n1", "n2", "n3")
+from steady_load import ROUTES, no_request_fails
 
 
 @pytest.fixture(scope="module")
 def mesh(last_release):
-    with ReplaceableMesh(last_release, nodes=len(NODES), gateways=NODES) as mesh:
-        mesh.start()
-        for node in NODES:
-            mesh.run_front(node)
-            mesh.run_back(node)
-        settle(mesh)
+    needs.xds_packages()
+    needs.programs("curl")
+    with FullMesh(last_release) as mesh:
+        mesh.fill()
+        mesh.check("n1")
+        mesh.command("cluster", "backup", "released.backup")
         yield mesh
 
 
-def settle(mesh):
-    mesh.await_endpoints(2 * len(NODES))
-    eventually(lambda: all(map(answers, mesh.addresses.values())), "all gateways answer", 60)
-
-
-def harden(program, mesh, *options):
-    return subprocess.run([program, "harden", *options, "--config", mesh.cluster_file, "--node", "n1"], capture_output=True, text=True)
+@contextlib.contextmanager
+def under_load(mesh):
+    with contextlib.ExitStack() as loads:
+        for node in NODES:
+            loads.enter_context(no_request_fails(mesh.addresses[node]))
+        yield
 
 
 def change_through_each_node(mesh):
-    for node in mesh.addresses:
+    for node in NODES:
         revision = mesh.json("status", node=node)["revision"]
         mesh.apply(ROUTES.replace("http: [{", f"http: [{{name: after-{revision}, "), node=node)
         assert all(mesh.json("status", node=other)["servedRevision"] > revision for other in mesh.addresses)
 
 
-@pytest.mark.step
-@pytest.mark.parametrize("node", NODES)
-def test_a_node_is_upgraded(mesh_node, mesh, node):
-    """`mesh.program` stays the old one: its commands and its `run` have to work with new nodes."""
-    mesh.install(node, mesh_node)
-    with contextlib.ExitStack() as loads:
-        for gateway in NODES:
-            loads.enter_context(no_request_fails(mesh.addresses[gateway]))
-        mesh.json("reload", node=node)
-        settle(mesh)
+def replace(mesh, node, program, mesh_node):
+    """As with the package, the program that is installed asks for the reload. Then the commands of both versions check the state."""
+    mesh.install(node, program)
+    with under_load(mesh):
+        with mesh.commands_of(program):
+            mesh.command("node", "reload", node=node)
+        assert os.path.samefile(f"/proc/{mesh.pid(node)}/exe", program)
+        mesh.settle()
         change_through_each_node(mesh)
+    asked = node if node in NODES else "n1"
+    mesh.check(asked)
+    with mesh.commands_of(mesh_node):
+        mesh.check(asked)
+
+
+@pytest.mark.step
+@pytest.mark.parametrize("node", ["n1", WORKER, "n2", "n3"])
+def test_a_node_is_upgraded(mesh_node, mesh, node):
+    replace(mesh, node, mesh_node, mesh_node)
+
+
+@pytest.mark.step
+def test_the_upgraded_cluster_admits_a_node_of_the_last_release_by_its_token(mesh, last_release):
+    mesh.check_token(last_release)
 
 
 @pytest.mark.step
 def test_the_upgraded_cluster_is_hardened(mesh_node, mesh):
-    """The workloads are still those that the old program has started."""
-    with contextlib.ExitStack() as loads:
-        for address in mesh.addresses.values():
-            loads.enter_context(no_request_fails(address))
-        for options in ((), ("--yes",)):
-            done = harden(mesh_node, mesh, *options)
-            assert done.returncode == 0, done.stdout + done.stderr
-        assert "The cluster is hardened" in done.stdout
+    with under_load(mesh), mesh.commands_of(mesh_node):
+        mesh.command("cluster", "harden")
+        assert "The cluster is hardened" in mesh.outcome("cluster", "harden", "--yes")[1]
         change_through_each_node(mesh)
+    mesh.check("n1")
+
+
+@pytest.mark.step
+@pytest.mark.parametrize("node", ["n2", "n1", WORKER, "n3"])
+def test_a_node_goes_back(mesh_node, last_release, mesh, node):
+    replace(mesh, node, last_release, mesh_node)
+    assert mesh.json("status", node=node)["hardened"]
+
+
+@pytest.mark.step
+def test_the_last_release_admits_a_new_node(mesh_node, mesh):
+    mesh.check_token(mesh_node)
+
+
+def test_the_backup_of_the_last_release_is_restored(mesh_node, mesh):
+    with Mesh(mesh_node, nodes=1, cluster="restored") as restored:
+        restored.command("cluster", "init")
+        options = (f"{mesh.directory}/released.backup", "--former-secret", f"{mesh.directory}/.mesh/join-secret")
+        assert not restored.json("cluster", "restore", *options).get("unopenedSecrets")
+        restored.restart("n1")
+        assert objects(restored, "n1") == mesh.stored["objects"]
 
 
 def test_an_upgraded_node_shuts_another_out_under_a_leader_of_the_last_release(mesh_node, last_release):
@@ -79,34 +109,9 @@ def test_an_upgraded_node_shuts_another_out_under_a_leader_of_the_last_release(m
         eventually(lambda: mesh.json("status", node=upgraded)["members"]["alive"] == len(NODES), "it sees the others")
 
         def authorities(node):
-            return [entry for entry in mesh.json("certificates", node=node) if entry["kind"] == "ca"]
+            return [entry for entry in mesh.json("cert", "list", node=node) if entry["kind"] == "ca"]
 
         eventually(lambda: len(authorities(upgraded)) == len(NODES), "each node has its CA")
-        assert "is shut out" in mesh.command("forget", "--force", unwanted, node=upgraded)
+        assert "is shut out" in mesh.command("node", "forget", "--force", unwanted, node=upgraded)
         for node in (upgraded, leader):
             eventually(lambda node=node: len(authorities(node)) == 2, f"{node} trusts two nodes")
-
-
-def test_the_data_and_the_backup_of_a_lone_node_open(mesh_node, last_release):
-    """Unlike the other cases, this takes a --from of any age."""
-    secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "kept"}, "stringData": {"key": "value"}}
-    with Mesh(last_release, nodes=1) as mesh:
-        mesh.start()
-        mesh.apply(ROUTES, secret)
-        # Each leads to a later format, in the versions that have it.
-        for line in "token create", "rotate-join-secret", "kubeconfig", "site domain shop.test", "harden --yes":
-            mesh.attempt(*line.split())
-        before = mesh.json("get", "vs")
-        mesh.command("backup", "old.backup")
-        mesh.program = mesh_node
-        for is_restored in False, True:
-            mesh.kill("n1")
-            if is_restored:
-                shutil.rmtree(f"{mesh.directory}/.mesh/n1")
-                mesh.configure(cluster="restored")
-                assert not mesh.json("restore", "old.backup").get("unopenedSecrets")
-            mesh.start_node("n1")
-            eventually(lambda: mesh.is_ready("n1"), "the node is ready", 120)
-            assert [item["spec"] for item in mesh.json("get", "vs")["items"]] == [item["spec"] for item in before["items"]] != []
-            assert [change["action"] for change in mesh.json("apply", "-f", "-", stdin=json.dumps(secret))["changes"]] == ["unchanged"]
-            change_through_each_node(mesh)
