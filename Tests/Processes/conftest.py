@@ -78,12 +78,14 @@ def as_if_first(request):
 
 
 @pytest.fixture(scope="module", autouse=True)
-def own_network():
+def own_network(request):
     """Where that is possible, rings share no port with anything else and have no route to the outside. Gives the obstacle, if any."""
     if os.geteuid() == 0:
         needs.programs("ip")
     obstacle = namespaces.obstacle()
-    with contextlib.nullcontext() if obstacle else namespaces.own_network():
+    # gRPC's threads outlive a ring, and open their sockets in the namespace in which they began.
+    network = namespaces.lasting_network if request.node.get_closest_marker("grpc") else namespaces.own_network
+    with contextlib.nullcontext() if obstacle else network():
         yield obstacle
 
 

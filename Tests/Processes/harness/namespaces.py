@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import ctypes
+import functools
 import os
 import shutil
 import subprocess
@@ -61,6 +62,20 @@ def own_network() -> Iterator[None]:
     with returning_to_this("net"):
         check(LIBC.unshare(CLONE_NEWNET))
         subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+        yield
+
+
+@functools.cache
+def _lasting_network() -> int:
+    with own_network():
+        return os.open("/proc/thread-self/ns/net", os.O_RDONLY)
+
+
+@contextlib.contextmanager
+def lasting_network() -> Iterator[None]:
+    """Like `own_network`, but always the same one in a process."""
+    with returning_to_this("net"):
+        enter(_lasting_network(), os.getcwd())
         yield
 
 

@@ -23,7 +23,7 @@ needs.xds_packages()
 import grpc
 import websockets
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, pytest.mark.grpc]
 GATEWAY_PORT = 8080
 BANNER_PORT = 8090
 FORWARD_PORT = 8095

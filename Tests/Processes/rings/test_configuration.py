@@ -152,7 +152,7 @@ def test_a_crash_stays_listed_until_the_workload_is_replaced_or_withdrawn(mesh):
     eventually(lambda: health(mesh, "pair") == ["crashed"] * 2, "both are listed")
     mesh.command("workload", "withdraw", "pair-e", node="n2")
     eventually(lambda: health(mesh, "pair") == ["crashed"], "it is withdrawn")
-    mesh.command("services", "node", "forget", "pair")
+    mesh.command("services", "forget", "pair")
     eventually(lambda: health(mesh, "pair") == [], "its service is forgotten")
 
 

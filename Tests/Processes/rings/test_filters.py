@@ -23,6 +23,8 @@ from filter_site import GATEWAY, HTTP_PORT, PLACES, TCP_PORT, FilterMesh, lua, p
 from mesh import eventually
 from steady_load import observed_during_reloads
 
+pytestmark = pytest.mark.grpc
+
 
 @pytest.fixture(scope="module")
 def site(mesh_node):

@@ -24,6 +24,8 @@ from filter_site import GATEWAY, HTTP_PORT, lua, populated_site, resource, same
 from mesh import eventually
 from objects import stream
 
+pytestmark = pytest.mark.grpc
+
 # The plug-in answers with 210 plus the status of proxy-wasm.
 OK, NOT_FOUND, BAD_ARGUMENT, SERIALIZATION_FAILURE, INTERNAL_FAILURE = 210, 211, 212, 213, 220
 

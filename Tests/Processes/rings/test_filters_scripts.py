@@ -23,6 +23,7 @@ from filter_site import GATEWAY, PLACES, lua, populated_site, resource, same
 from mesh import eventually, has_ended
 from paths import APPS
 
+pytestmark = pytest.mark.grpc
 ENDLESS_MATCH = "string.find(string.rep('a', 1e5), '.-.-.-.-b')"
 
 

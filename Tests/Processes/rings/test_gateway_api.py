@@ -10,6 +10,7 @@ import needs
 import pytest
 from gateway_suite import HAS_UPSTREAM, UPSTREAM, cases_of, check, running
 
+pytestmark = pytest.mark.grpc
 OWN = pathlib.Path(__file__).with_name("gateway-cases")
 
 

@@ -19,7 +19,7 @@ import pytest
 from http2_lab import DIRECT, ENVOY, MESH, PATIENCE, Client, Lab, Peers, Place, on_each, running, slow_lines
 from mesh import eventually
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, pytest.mark.grpc]
 MESH_PORT = 15008
 # Longer than the silence after which a proxy might doubt a connection.
 SILENCE = 12

@@ -18,6 +18,8 @@ import pytest
 from mesh import Mesh, eventually
 from udp_routes import ECHO, ask, gateway, route, service
 
+pytestmark = pytest.mark.grpc
+
 # With so many descriptors, the table of flows is full at less than a quarter of them.
 DESCRIPTORS = 2048
 QUESTIONS_PER_SECOND = 2000
