@@ -42,7 +42,6 @@ test: libraries ## lint, the Swift suites of Tests/Unit, and the demo's tour
 unit: libraries ## build and run one Swift suite: T=Target [CASE=words]
 	@scripts/test/unit "$(T)" "$(CASE)"
 
-ci: export MESH_ALL_SEEDS := 1
 ci: tools ## the tests of every commit, with fixed seeds (root)
 	$(call jobs,3) test load downloads
 	$(MAKE) --no-print-directory all-suites

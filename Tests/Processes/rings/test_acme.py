@@ -22,6 +22,7 @@ from kubernetes_tools import API
 from mesh import eventually
 from paths import APPS
 
+pytestmark = pytest.mark.long
 ORIGINS = f"{APPS}/origins.py"
 CERTIFICATES = "/apis/cert-manager.io/v1/namespaces/{}/certificates"
 PLAIN = """apiVersion: networking.istio.io/v1

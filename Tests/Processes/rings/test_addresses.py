@@ -9,6 +9,7 @@ from fault_lab import FaultLab, clock_library
 from mesh import Mesh, eventually
 from objects import document
 
+pytestmark = pytest.mark.long
 DAY = 86_400
 HOSTS_AN_ENTRY = 256
 ADDRESSES = 65_534

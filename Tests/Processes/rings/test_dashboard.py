@@ -23,6 +23,7 @@ from objects import document
 from udp_routes import ECHO, ask, gateway, route
 from udp_routes import service as udp_service
 
+pytestmark = pytest.mark.long
 SERVICES = {"productpage": ["v1"], "details": ["v1"], "ratings": ["v1"], "reviews": ["v1", "v2"]}
 # Names of rules are free text, and have to stay text in the page.
 ODD = "<img src=x onerror=document.title=1> & 'more' \u05e9"

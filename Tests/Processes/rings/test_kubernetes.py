@@ -104,7 +104,7 @@ def test_watches_follow_workloads(cluster):
     assert next(watch)["type"] == "ADDED"
     eventually(lambda: any(one["name"] == "brief" and one.get("address") for one in cluster.json("services")), "it has an address")
     process.terminate()
-    eventually(lambda: cluster.attempt("services", "node", "forget", "brief").returncode == 0, "it is forgotten")
+    eventually(lambda: cluster.attempt("services", "forget", "brief").returncode == 0, "it is forgotten")
     assert any(event["type"] == "DELETED" for event in watch)
 
 

@@ -1,8 +1,10 @@
 """A change of more objects than the limit is refused, and one that is too large to be rolled back says so."""
 
+import pytest
 from objects import document
 from replaceable import ReplaceableMesh
 
+pytestmark = pytest.mark.long
 RULES = [document("DestinationRule", f"r{number}", {"host": f"r{number}"}) for number in range(10_001)]
 LIMIT = "the number of objects in one change, which is 10000"
 

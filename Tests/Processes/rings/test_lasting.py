@@ -19,6 +19,7 @@ from objects import document
 from process_costs import private_bytes, status_bytes
 from replaceable import has_ended
 
+pytestmark = pytest.mark.long
 DENY = document("AuthorizationPolicy", "deny", {"selector": {"matchLabels": {"app": "pg"}}, "action": "DENY", "rules": [{}]})
 ECHO = f"""
 import asyncio, sys

@@ -14,7 +14,7 @@ import pytest
 from mesh import Mesh, eventually
 from objects import GATEWAY, document
 
-pytestmark = pytest.mark.step
+pytestmark = [pytest.mark.step, pytest.mark.long]
 
 NODES: int = 20
 LINKS_MAX: int = 16

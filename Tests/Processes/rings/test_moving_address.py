@@ -15,6 +15,7 @@ from family_hosts import METRICS_PORT, PATIENCE, add_address, get, need_ipv6, sh
 from mesh import eventually
 from pages import is_shown
 
+pytestmark = pytest.mark.long
 NODES = ("n1", "n2", "n3")
 FIRST, SECOND = ADDRESSES
 step = pytest.mark.step

@@ -8,6 +8,7 @@ import needs
 import pytest
 from paths import ROOT
 
+pytestmark = pytest.mark.long
 OLDEST = ("sysroot_linux-64=2.34", "libstdcxx-ng=11.2.0", "libgcc-ng=11.2.0", "openssl=3.0.0", "c-ares=1.17.1", "sqlite=3.34.0",
           "yaml=0.2.2", "libzlib=1.2.11")
 
@@ -34,6 +35,5 @@ def test_every_function_is_there(program):
     assert "3.34.0" in said and "3.0.0" in said
 
 
-@pytest.mark.long
 def test_the_tour(program):
     subprocess.run([ROOT / "scripts/test/tour", program], check=True)

@@ -18,6 +18,7 @@ from fault_lab import TO_APP, FaultLab, answering, route
 from mesh import eventually
 from objects import GATEWAY_PORT, document, mesh_config
 
+pytestmark = pytest.mark.long
 HEALTH_PORT: int = 15021
 LONG_PATH: str = "/" + "x" * 2_000
 DENIAL: dict = document("AuthorizationPolicy", "deny", {"action": "DENY", "rules": [{"to": [{"operation": {"paths": ["/denied"]}}]}]})

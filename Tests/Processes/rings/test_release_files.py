@@ -3,7 +3,10 @@
 import subprocess
 
 import needs
+import pytest
 from paths import ROOT
+
+pytestmark = pytest.mark.long
 
 
 def test_the_checksums_cover_every_package(mesh_node, tmp_path):

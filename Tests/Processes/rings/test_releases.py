@@ -18,6 +18,7 @@ from objects import document
 from release_mesh import ReleaseMesh, canary, service
 from xds_mesh import SIDECAR
 
+pytestmark = pytest.mark.long
 QUICK = ["--to", "v2", "--interval", "10s", "--step-weight", "30", "--max-weight", "50", "--success-rate", "90"]
 CALLED = ["failing", "good", "slow", "rpc", "stream", "envoy", "denied", "hanging", "manual"]
 UNCALLED = ["routed", "narrowed", "undone", "wide", "lonely", "few"]

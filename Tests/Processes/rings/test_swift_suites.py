@@ -7,7 +7,7 @@ import pytest
 from paths import ROOT
 
 
-@pytest.mark.parametrize("target", ["FuzzTests", "ConformanceTests", "NodesProcessTests"])
+@pytest.mark.parametrize("target", ["FuzzTests", "ConformanceTests", pytest.param("NodesProcessTests", marks=pytest.mark.long)])
 def test_suite(target):
     # Their peers run on Debian's Python packages, not on those of the rings.
     environment = {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}

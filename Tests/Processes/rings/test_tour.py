@@ -6,7 +6,7 @@ import subprocess
 import pytest
 from paths import ROOT
 
-pytestmark = pytest.mark.clock
+pytestmark = [pytest.mark.clock, pytest.mark.long]
 
 
 def test_killed_processes_that_end_late_come_back(mesh_node, tmp_path):

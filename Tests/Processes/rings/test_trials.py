@@ -5,7 +5,7 @@ import signal
 import pytest
 from trial_scene import ALLOW_ALL, DENY_ALL, LOST_ROUTE, PORT, SERVICE, Scene, eventually, outcome, policy, side_by_side  # noqa: F401
 
-pytestmark = pytest.mark.clock
+pytestmark = [pytest.mark.clock, pytest.mark.long]
 SECRET = "apiVersion: v1\nkind: Secret\nmetadata: {name: key}\nstringData: {a: b}\n"
 TRUST = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: istio, namespace: istio-system}\ndata: {mesh: 'trustDomainAliases: [old]'}\n"
 GATEWAY = """

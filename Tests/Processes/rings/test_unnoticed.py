@@ -9,6 +9,7 @@ from capture_lab import CURL, N1, N2, OUTSIDE, PROGRAMS, Lab, as_unit, is_refuse
 from capture_scene import STRICT, attach_running_services, outside_calls, outside_tries
 from mesh import eventually
 
+pytestmark = pytest.mark.long
 DENY_SECRET = ("AuthorizationPolicy", "secret", {"action": "DENY", "rules": [{"to": [{"operation": {"paths": ["/secret"]}}]}]})
 SECOND_ADDRESS = "192.0.2.111"
 ATTACH_API = "mesh-node attach api.service --port 9000 --port tcp=9001 --now"

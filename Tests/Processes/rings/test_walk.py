@@ -12,6 +12,8 @@ from package_hosts import ask
 from violations import seeds_of
 from walk import Walk
 
+pytestmark = pytest.mark.long
+
 
 def pytest_generate_tests(metafunc):
     if "seed" not in metafunc.fixturenames:

@@ -23,7 +23,7 @@ from mesh import Mesh, eventually
 from objects import document
 from steady_load import APPLICATION, ROUTES, answers, no_request_fails
 
-pytestmark = pytest.mark.clock
+pytestmark = [pytest.mark.clock, pytest.mark.long]
 NODES: tuple[str, ...] = ("n1", "n2", "n3", "n4")
 # These two join by tokens, so their cluster files admit nobody.
 WORKER: str = "w5"
