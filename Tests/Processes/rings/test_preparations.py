@@ -85,6 +85,16 @@ def test_a_download_asks_the_name_server_of_the_machine(own_host, tmp_path):
     assert resolver.read_text() == own
 
 
+@pytest.mark.parametrize(("skip", "status"), [("needs.skip_if", 0), ("pytest.skip", 1), ("pytest.importorskip", 1)])
+def test_only_a_declared_skip_passes(tree, skip, status):
+    for name in ("pytest.ini", "Tests/Processes/conftest.py"):
+        shutil.copy(ROOT / name, tree / name)
+    (tree / "Tests/Processes/test_skip.py").write_text(f"import needs, pytest\ndef test_it(): {skip}('absent')\n")
+    environment = os.environ | {"PYTHONPATH": os.pathsep.join(sys.path)}
+    done = subprocess.run([sys.executable, "-m", "pytest", "-p", "timeout"], cwd=tree, env=environment, capture_output=True, text=True)
+    assert (done.returncode, "skipped without needs.skip_if" in done.stdout) == (status, bool(status)), done
+
+
 def git(folder, *arguments):
     identity = ["-c", "user.name=test", "-c", "user.email=test@example.test", "-c", "commit.gpgsign=false"]
     return subprocess.run(["git", *identity, *arguments], cwd=folder, check=True, capture_output=True, text=True).stdout.strip()
