@@ -71,13 +71,16 @@ extension NodeRecovery.Restored {
       "restored revision \(revision) of cluster \(fromCluster), taken \(takenAt) by \(takenBy)",
       "\(objects) objects, \(revisions) revisions of history, \(serviceAddresses) service addresses",
     ]
+    if !settings.isEmpty {
+      lines.append("cluster-wide settings: " + settings.map { "\($0.key) \($0.value)" }.sorted().joined(separator: ", "))
+    }
     if !unopenedSecrets.isEmpty {
       let list = unopenedSecrets.joined(separator: ", ")
       lines.append("not readable, as the join secret differs (see --former-secret); apply again: \(list)")
     }
     return lines + [
       "not restored: authorities, tokens, kubeconfigs, gossip keys, roles; make new tokens and kubeconfigs once the cluster runs"
-        + "\nnot restored either: what the hosts' cluster files had, such as the users who may run workloads; "
+        + "\nnot restored either: what else the hosts' cluster files had, such as the users who may run workloads; "
         + "on each host, repeat: sudo mesh-node workload grant-user"
     ]
   }

@@ -23,6 +23,8 @@ public enum NodeRecovery {
     public var objects: Int
     public var revisions: Int
     public var serviceAddresses: Int
+    /// The cluster-wide settings that the restored cluster stores. They hold even where its cluster file has the default.
+    public var settings: [String: UInt64]
     /// The Secrets that the join secret could not decrypt, and that stay unreadable.
     public var unopenedSecrets: [String]
   }
@@ -53,6 +55,7 @@ public enum NodeRecovery {
         takenAt: UTCTime.text(milliseconds: backup.milliseconds), takenBy: backup.node, revision: state.revision.number,
         objects: state.objects.count, revisions: state.revisions.all.count,
         serviceAddresses: state.addresses.count { PortRecord(name: $0.key) == nil },
+        settings: ClusterSettings.Key.allCases.reduce(into: [:]) { $0["\($1)"] = state.settings[$1] },
         unopenedSecrets: unopened)
     } catch let error as StartFailure {
       throw error

@@ -64,7 +64,8 @@ struct SettingsProposer: NodeComponent {
     }
     guard !file.hasJoined, !overruled.isEmpty else { return nil }
     let words = ClusterSettings(Dictionary(uniqueKeysWithValues: overruled)).words
-    return "the cluster uses the setting \(words), which was set on another node; change \(file.path) to match"
+    return "the cluster uses the setting \(words), which was set on another node or by a restore; "
+      + "make \(file.path) match and reload this node, after which an edit here changes the setting"
   }
 }
 

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 
 import pytest
 from fault_lab import build_library
-from mesh import Mesh
+from mesh import Mesh, eventually
 from paths import ROOT
 
 MANUAL: pathlib.Path = ROOT / "scripts/package/manual"
@@ -116,3 +116,12 @@ def test_check_does_not_take_missing_rights_for_missing_features(mesh: Mesh, own
     program, library = shutil.copy(mesh.program, f"{mesh.directory}/copy"), build_library("powerless_namespace.c", f"{mesh.directory}/powerless.so")
     done = run(program, "check", "--pre", cwd="/", user=NOBODY, group=NOBODY, extra_groups=[], env=os.environ | {"LD_PRELOAD": library})
     assert "capture cannot be tried" in done.stdout and "lacks" not in done.stdout and "must be root" not in done.stderr, done
+
+
+def test_a_restore_names_the_settings_that_its_cluster_file_lacks(mesh_node: str) -> None:
+    with Mesh(mesh_node, nodes=1, certificates={"workloadSeconds": 3600}) as old, Mesh(mesh_node, nodes=1, cluster="restored") as new:
+        old.start()
+        eventually(lambda: "now uses these settings" in old.log("n1", 1000), "the settings are stored", 120)
+        old.command("cluster", "backup", "backup")
+        new.command("cluster", "init")
+        assert "cluster-wide settings: workloadSeconds 3600\n" in new.command("cluster", "restore", f"{old.directory}/backup")
