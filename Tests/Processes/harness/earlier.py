@@ -54,7 +54,7 @@ def check_out(tree: str, *paths: str) -> None:
 def build(tree: str) -> str:
     print(f"building {LAST_RELEASE}", flush=True)
     check_out(tree)
-    subprocess.run(BUILD, cwd=tree, env=os.environ | {"MESH_DEMO_BUILD": "1", "MESH_UNOPTIMISED": "1"}, check=True)
+    subprocess.run(BUILD, cwd=tree, env=os.environ | {"MESH_UNOPTIMISED": "1"}, check=True)
     return f"{tree}/.build/release/mesh-node"
 
 

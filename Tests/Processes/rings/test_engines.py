@@ -231,7 +231,7 @@ def test_without_a_follower_the_labels_tell_which_ports_are_published(site):
     host.run(f"docker {RUN} -d --name bare -p 83:80 base sh -c '{listen_on([80, 81])}; exec sleep infinity'")
     process = host.text("docker inspect bare -f '{{.State.Pid}}'")
     attach = f"mesh-node attach --pid {process} --service bare --port 80 --port 81 --label mesh-node/published-83=80 --label private.mesh-node.io"
-    # Version 0.4.0 took any label, so a mistyped one is named, and restricts.
+    # A stored attachment may have any label, so a mistyped one is named, and restricts.
     host.run(f"systemd-run -q -u bare {attach}/unpublishd=host")
     eventually(lambda: "has to name a port" in host.text("journalctl -u bare"), "the label is named", 60)
     site.front.await_service("bare", 2)
