@@ -17,8 +17,7 @@ from paths import RETRY, ROOT
 IMAGE = os.environ.get("MESH_DEBIAN_IMAGE", "/var/tmp/mesh-node-debian-12")
 IMAGE_13 = os.path.join(os.path.dirname(IMAGE), "mesh-node-debian-13")
 PACKAGES = "systemd,systemd-sysv,dbus,curl,iproute2,nftables,python3,procps,adduser,libyaml-0-2,libsqlite3-0,libnghttp2-14"
-# Earlier versions of the program need RE2's library.
-RELEASES = {IMAGE: ("bookworm", f"{PACKAGES},libc-ares2,libre2-9"), IMAGE_13: ("trixie", f"{PACKAGES},libcares2")}
+RELEASES = {IMAGE: ("bookworm", f"{PACKAGES},libc-ares2"), IMAGE_13: ("trixie", f"{PACKAGES},libcares2")}
 ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "LANG": "C.UTF-8", "DEBIAN_FRONTEND": "noninteractive"}
 CONFINED = ["setpriv", "--bounding-set",
             "-sys_module,-sys_time,-sys_boot,-sys_rawio,-sys_pacct,-syslog,-audit_control,-audit_read,-audit_write,-mac_admin,-wake_alarm"]

@@ -25,7 +25,7 @@ def release(mesh_node, tmp_path_factory):
 @pytest.fixture(params=[debian.IMAGE, debian.IMAGE_13], ids=["debian-12", "debian-13"])
 def host(request, mesh_node):
     with Host("n1", debian.swift_libraries(mesh_node), image=needs.debian_image(["prometheus"], request.param)) as host:
-        host.run(f"""systemctl disable --now prometheus; rm /etc/apt/sources.list; dpkg --purge libre2-9
+        host.run(f"""systemctl disable --now prometheus; rm /etc/apt/sources.list
             ip link add eth0 up type veth peer name wire; ip link set wire up; ip address add {ADDRESS}/24 dev eth0""")
         host.copy(PROGRAMS / "app.py", "/opt/app.py")
         yield host
