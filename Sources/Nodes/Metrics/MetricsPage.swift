@@ -19,6 +19,11 @@ struct MetricsPage {
   let applications: @Sendable () async -> ApplicationMetricsReader.Answer
 
   func answer(_ request: HTTPRequest, _ exchange: HTTPExchange) async {
+    guard let client = exchange.address, mayRead(client) else {
+      let address = exchange.address?.description ?? "your address"
+      return exchange.respond(
+        HTTPResponse(status: 403, text: "add \(address) to \"scrapers\" in this node's cluster file, and reload the node\n"))
+    }
     guard ["/metrics", "/stats/prometheus", "/targets"].contains(request.path) else {
       return exchange.respond(
         HTTPResponse(status: 404, text: "metrics are at /metrics, and the nodes that have some at /targets\n"))
@@ -43,6 +48,16 @@ struct MetricsPage {
     await exchange.respond(inChunksWith: fields) { parts.next(bytesMin: MetricsLimits.pagePartBytes) }
   }
 
+  /// The pages show the applications' own metrics, who calls whom and the nodes' addresses, whatever the policies say.
+  private func mayRead(_ client: IPAddress) -> Bool {
+    client.isLoopback || parts.node.ipAddresses.contains(client) || parts.file.scrapers.contains { $0.contains(client.bytes) }
+      || nodes.contains { $0.hosts?.all.contains(client.description) == true }
+  }
+
+  private var nodes: [ExpectedNode] {
+    ExpectedNode.all(in: cluster.view, listed: Dictionary(parts.file.nodes.map { ($0.name, $0.hosts) }) { first, _ in first })
+  }
+
   /// The beginning of the metrics output, for `diagnose`.
   func beginning() async -> [UInt8] {
     let (families, applications) = await read(withApplications: true)
@@ -62,8 +77,7 @@ struct MetricsPage {
   /// Dual-stack nodes are named in the family of the address that Prometheus asked at.
   private func targets(askedAt authority: String) -> HTTPResponse {
     let scraper = NodeHosts((try? SocketAddress(parsing: authority))?.ip?.description ?? parts.node.address)
-    let listed = Dictionary(parts.file.nodes.map { ($0.name, $0.hosts) }) { first, _ in first }
-    let groups = ExpectedNode.all(in: cluster.view, listed: listed).compactMap { expected in
+    let groups = nodes.compactMap { expected in
       expected.hosts.map { hosts in
         ScrapeTargets(
           targets: [AddressForm.hostPort(hosts.reached(from: scraper) ?? hosts.first, parts.file.ports.metrics)],

@@ -74,7 +74,7 @@ def ask(connection: socket.socket, call: Call, target: str) -> str | int:
 
 class ExplainLab(TwoHosts):
     def __init__(self, program: str) -> None:
-        super().__init__(program)
+        super().__init__(program, scrapers=[OUTSIDE])
         # The name of what listens at an address and port.
         self.listening: dict[tuple[str, int], str] = {}
         self.proxy: tuple[str, int] = ("", 0)

@@ -70,10 +70,10 @@ class Hosts(Mesh):
         done = self.attempt(*arguments, node=node, stdin=text)
         return done.stdout + done.stderr
 
-    def write_file(self, node, listed):
+    def write_file(self, node, listed, **settings):
         nodes = [{"name": name, "gateway": True, **dict(zip(["address", "secondAddress"], own))} for name, own in listed.items()]
         with open(f"{self.directory}/{node}.json", "w") as out:
-            json.dump({"cluster": "families", "accessLog": "stdout", "nodes": nodes}, out)
+            json.dump({"cluster": "families", "accessLog": "stdout", "nodes": nodes, **settings}, out)
 
     def start_node(self, name, *options, program=None):
         self.spawn(name, [*self.prefix(name), program or self.program, "start", "--node", name, "--threads", "1", *options])
@@ -97,6 +97,10 @@ class Hosts(Mesh):
 
     def curl(self, node, url, *options):
         return self.on(node, "curl", "-gsS", "-m", "10", "--noproxy", "", "-x", f"http://127.0.0.1:{FIRST_OUTBOUND_PORT}", *options, url)
+
+    def scrape(self, node, address, path="/metrics"):
+        """What the host of `node` reads at the metrics port of an address; only the error, unless the status is 200."""
+        return self.on(node, "curl", "-fgsS", "--noproxy", "*", f"http://{f'[{address}]' if ':' in address else address}:{METRICS_PORT}{path}")
 
     def members(self, node):
         return {member["name"]: member for member in json.loads(self.said("members", "-o", "json", node=node))}

@@ -55,7 +55,7 @@ def test_calls_by_name_have_identity_policies_and_metrics(lab):
     assert lab.n1.json(as_unit("web", greeting("api", 9001)))["name"] == "api"
     with lab.applied(DENY_SECRET):
         assert "403" in web_tries(lab, "api:9000/secret").stdout
-    assert shell(f"{CURL} {N2}:15020/metrics | grep ^istio_requests_total | grep 'source_workload=.web-v1' | grep mutual_tls")
+    assert lab.n2.text(f"{CURL} {N2}:15020/metrics | grep ^istio_requests_total | grep 'source_workload=.web-v1' | grep mutual_tls")
 
 
 def test_a_port_that_is_declared_http_takes_every_client(lab):
@@ -76,7 +76,7 @@ def test_outside_hosts_and_other_programs_are_as_before(lab):
     assert lab.n1.json(f"runuser -u www-data -- {greeting(OUTSIDE, 81)}")["name"] == "outside"
     for url in ("www.outside.test", OUTSIDE, f"[{OUTSIDE_V6}]"):
         assert web_calls(lab, url)["name"] == lab.n1.json(f"{CURL} {url}")["name"] == "outside"
-    passed = shell(f"{CURL} {N1}:15020/metrics | grep PassthroughCluster").stdout
+    passed = lab.n1.text(f"{CURL} {N1}:15020/metrics | grep PassthroughCluster")
     assert "web-v1" in passed and "batch-v1" not in passed, "batch has excluded that port"
     assert web_calls(lab, f"{N2}:9000")["name"] == "api"
     assert not lab.n1.succeeds("getent hosts api")

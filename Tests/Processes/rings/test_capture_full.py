@@ -83,7 +83,7 @@ def test_databases_with_their_own_units(lab):
             lab.n1.await_service(service)
             assert lab.n1.text(as_unit("web", client)) == "42"
             assert not lab.n1.succeeds(f"runuser -u www-data -- {client}")
-            shell(f"{CURL} {N2}:15020/metrics | grep ^istio_tcp_connections_opened | grep {service}-v1 | grep web-v1 | grep mutual_tls")
+            lab.n2.run(f"{CURL} {N2}:15020/metrics | grep ^istio_tcp_connections_opened | grep {service}-v1 | grep web-v1 | grep mutual_tls")
             lab.n2.run(f"systemctl stop {unit}")
         # As it was set up without the mesh: by address, after a server that is down, and for the application's host alone.
         lab.n2.run(f"""cd /etc/postgresql/15/main; echo "listen_addresses = '*'" >conf.d/site.conf

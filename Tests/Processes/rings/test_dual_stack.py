@@ -4,7 +4,7 @@ import json
 import subprocess
 
 import pytest
-from family_hosts import HEALTH_PORT, METRICS_PORT, OUTSIDE, PATIENCE, Hosts, add_address, get, is_open, need_ipv6, shows, through, v4, v6
+from family_hosts import HEALTH_PORT, OUTSIDE, PATIENCE, Hosts, add_address, get, is_open, need_ipv6, shows, through, v4, v6
 from kubernetes_tools import API
 from objects import document
 
@@ -50,7 +50,7 @@ def test_health_at_the_second_address(mesh):
 
 @pytest.mark.parametrize("family", [v4, v6])
 def test_targets_are_in_the_family_of_the_request(mesh, family):
-    shows(lambda: get(family(11), METRICS_PORT, "/targets"), family(12))
+    shows(lambda: mesh.scrape("b2", family(11), "/targets"), family(12))
 
 
 def test_bind_keeps_to_one_family(mesh):

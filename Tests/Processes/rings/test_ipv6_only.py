@@ -80,8 +80,8 @@ def test_a_service_entry_by_name_and_by_its_address_spelled_otherwise(mesh):
 
 
 def test_metrics_and_targets_for_prometheus(mesh):
-    shows(lambda: get(v6(2), METRICS_PORT, "/metrics"), "istio_requests_total{")
-    shows(lambda: get(v6(1), METRICS_PORT, "/targets"), f"[{v6(3)}]:{METRICS_PORT}")
+    shows(lambda: mesh.scrape("a3", v6(2)), "istio_requests_total{")
+    shows(lambda: mesh.scrape("a3", v6(1), "/targets"), f"[{v6(3)}]:{METRICS_PORT}")
 
 
 @pytest.mark.parametrize("command", ["services", "config endpoints", "describe service a2", "explain --from a1 GET http://a2:9000/"])

@@ -11,7 +11,7 @@ import needs
 import pytest
 from address_hosts import ADDRESSES, ADVERTISEMENT, DOOR, PAGE, PING, LinkHosts, Watch, answers
 from chaos import ip
-from family_hosts import METRICS_PORT, PATIENCE, add_address, get, need_ipv6, shows, v4, v6
+from family_hosts import PATIENCE, add_address, get, need_ipv6, shows, v4, v6
 from mesh import eventually
 from pages import is_shown
 
@@ -66,7 +66,7 @@ def test_status_metrics_and_check_name_the_holder(hosts):
     assert condition["status"] == "True"
     assert condition["message"] == "; ".join(f"{address} is held by {node}" for address, node in holders.items())
     for node in NODES:
-        metrics = get(hosts.addresses[node], METRICS_PORT, "/metrics")[1]
+        metrics = hosts.scrape(node, hosts.addresses[node])
         assert f'mesh_moving_address_held{{address="{FIRST}"}} {int(node == holders[FIRST])}' in metrics
         assert f'mesh_moving_address_standby{{address="{SECOND}"}} 2' in metrics
     assert f"{FIRST} is held by {holders[FIRST]}; standby" in hosts.said("check", node="n3")

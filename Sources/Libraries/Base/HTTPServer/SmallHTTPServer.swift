@@ -94,8 +94,9 @@ public final class SmallHTTPServer {
     case .replacing(let other): connections[other]?.close()
     case .refused: return
     }
-    let connection = SmallHTTPConnection(loop: loop, socket: socket, peer: peer, bodyBytesMax: bodyBytesMax, handler: handler) {
-      [weak self] ended in
+    let connection = SmallHTTPConnection(
+      loop: loop, socket: socket, peer: peer, address: address.ip, bodyBytesMax: bodyBytesMax, handler: handler
+    ) { [weak self] ended in
       self?.connections[ObjectIdentifier(ended)] = nil
       self?.shares.remove(ObjectIdentifier(ended))
     }
@@ -118,13 +119,16 @@ public final class HTTPExchange: Sendable {
   public let peer: PeerCredentials?
   /// The client's supplementary groups, on a Unix socket.
   public let peerGroups: [gid_t]
+  /// The client's address, on a TCP socket.
+  public let address: IPAddress?
   /// The verified certificate of a client over TLS.
   public let client: Certificate?
 
   init(
-    _ connection: LoopBound<SmallHTTPConnection>, peer: PeerCredentials?, groups: [gid_t], client: Certificate?,
-    for request: HTTPRequest
+    _ connection: LoopBound<SmallHTTPConnection>, peer: PeerCredentials?, groups: [gid_t], address: IPAddress?,
+    client: Certificate?, for request: HTTPRequest
   ) {
+    self.address = address
     peerGroups = groups
     self.client = client
     self.connection = connection
@@ -204,6 +208,7 @@ final class SmallHTTPConnection: EventHandler {
   private let loop: EventLoop
   private let socket: Socket
   private let peer: PeerCredentials?
+  private let address: IPAddress?
   private let handler: SmallHTTPServer.Handler
   private let ended: (SmallHTTPConnection) -> Void
   private var registration: Registration?
@@ -228,7 +233,7 @@ final class SmallHTTPConnection: EventHandler {
   var backlog: Int { output.count - written }
 
   init(
-    loop: EventLoop, socket: consuming Socket, peer: PeerCredentials?, bodyBytesMax: Int,
+    loop: EventLoop, socket: consuming Socket, peer: PeerCredentials?, address: IPAddress?, bodyBytesMax: Int,
     handler: @escaping SmallHTTPServer.Handler,
     ended: @escaping (SmallHTTPConnection) -> Void
   ) {
@@ -236,6 +241,7 @@ final class SmallHTTPConnection: EventHandler {
     self.loop = loop
     self.socket = socket
     self.peer = peer
+    self.address = address
     self.handler = handler
     self.ended = ended
   }
@@ -301,7 +307,8 @@ final class SmallHTTPConnection: EventHandler {
       onRequest?()
       if let deadline { loop.cancel(deadline) }
       let exchange = HTTPExchange(
-        LoopBound(self, on: loop), peer: peer, groups: peer == nil ? [] : socket.peerGroups, client: client, for: request)
+        LoopBound(self, on: loop), peer: peer, groups: peer == nil ? [] : socket.peerGroups, address: address, client: client,
+        for: request)
       let handler = handler
       Task(priority: .userInitiated) {
         // Swift's pool threads have no signal stack, so a stack overflow there would kill the node silently.

@@ -83,6 +83,8 @@ public struct ClusterFile: Sendable {
   /// The Unix group that may read the state of the mesh.
   public var viewerGroup: String?
   public var workloadUsers: [WorkloadGrant] = []
+  /// The machines outside the cluster that may read the metrics port.
+  public var scrapers: [AddressBlock] = []
 
   public init(readingFile path: String) throws(ClusterFileError) {
     let bytes: [UInt8]
@@ -157,6 +159,12 @@ public struct ClusterFile: Sendable {
     adminGroup = try object.optionalString("adminGroup")
     viewerGroup = try object.optionalString("viewerGroup")
     workloadUsers = try Self.grants(of: &object, path: path)
+    for text in try object.optionalStrings("scrapers") ?? [] {
+      guard let block = AddressBlock(text) else {
+        throw object.problem("scrapers", "\(JSONText.quoted(text)) is neither an IP address nor a block such as 192.0.2.0/24")
+      }
+      scrapers.append(block)
+    }
     if let flag = try object.optionalBool("callRecord") { callRecord = flag }
     if let flag = try object.optionalBool("joined") { hasJoined = flag }
   }
