@@ -124,7 +124,7 @@ class Walk:
         host = outside[0] if outside else self.site.new_host()
         self.names += 1
         name = f"{host.name}-{self.names}" if outside and self.draws.random() < 0.7 else host.name
-        command = f"mesh-node join TOKEN --node {name}"
+        command = f"mesh-node join --node {name}"
         for _ in range(REMEDIES_MAX):
             if (done := cluster.attempt(host, command)).returncode == 0:
                 cluster.members[name] = Member(host)

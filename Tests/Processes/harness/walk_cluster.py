@@ -13,9 +13,9 @@ from chaos_cluster import PATIENCE, BrokenPromise, wait_until_none
 from chaos_hosts import ChaosNetwork, Host
 from objects import document
 
-# The commands in a remedy that can be typed as they are, apart from TOKEN.
+# The commands in a remedy that can be typed as they are.
 COMMAND: re.Pattern[str] = re.compile(
-    r"mesh-node node (?:forget|undrain) [a-z][a-z0-9-]*|mesh-node node leave(?: --node [a-z][a-z0-9-]*)?|mesh-node join TOKEN"
+    r"mesh-node node (?:forget|undrain) [a-z][a-z0-9-]*|mesh-node node leave(?: --node [a-z][a-z0-9-]*)?|(?<=sudo )mesh-node join(?! @)"
     r"|systemctl start mesh-node|chown -R mesh \S+")
 
 
@@ -55,9 +55,9 @@ class WalkCluster:
     # Commands
 
     def attempt(self, host: Host, command: str, **options: Any) -> subprocess.CompletedProcess:
-        if "TOKEN" in command:
+        if "mesh-node join" in command:
             options["input"] = self.ask(self.sound[0], "token create")["token"]
-        done = host.run(command.replace("TOKEN", f"--timeout {PATIENCE}s -"), check=False, **options)
+        done = host.run(command.replace("mesh-node join", f"mesh-node join --timeout {PATIENCE}s"), check=False, **options)
         self.say(f"  {host.name}: {command}: exit code {done.returncode}" + (f": {done.stdout.strip()}" if done.returncode else ""))
         return done
 

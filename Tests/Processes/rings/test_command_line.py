@@ -3,6 +3,7 @@
 import json
 import os
 import pathlib
+import pty
 import re
 import shlex
 import shutil
@@ -125,3 +126,21 @@ def test_a_restore_names_the_settings_that_its_cluster_file_lacks(mesh_node: str
         old.command("cluster", "backup", "backup")
         new.command("cluster", "init")
         assert "cluster-wide settings: workloadSeconds 3600\n" in new.command("cluster", "restore", f"{old.directory}/backup")
+
+
+def test_join_asks_for_its_token_without_showing_it(mesh_node: str) -> None:
+    token = "mesh1-" + "ab" * 600
+    controller, terminal = pty.openpty()
+    with open(controller, "r+b", buffering=0) as keyboard, open(terminal):
+        with subprocess.Popen([mesh_node, "join"], stdin=terminal, stdout=subprocess.PIPE, stderr=terminal, start_new_session=True) as join:
+            shown = b""
+            while not shown.endswith(b": ") and b"\n" not in shown:
+                shown += keyboard.read(4096)
+            assert shown == b"Paste the join token (it is not shown): "
+            keyboard.write(f"{token}\n".encode())
+            assert join.wait(120) != 0
+        while not shown.rstrip().count(b"\n"):
+            shown += keyboard.read(4096)
+    assert token.encode() not in shown
+    assert run(mesh_node, "join", token).stderr.splitlines()[0].encode() in shown
+    assert "specify one token" in run(mesh_node, "join").stderr

@@ -72,7 +72,7 @@ class Reader(BookinfoHosts):
 
             eventually(lambda: is_shown(by_name(host.run(command, check=False).stdout), by_name(shown)), f"{name}$ {command} prints\n{shown}", 120)
         else:
-            output = host.run(f"cd {HOME}; USER=nobody; {command.replace('TOKEN', self.token)} 2>/tmp/errors || {{ cat /tmp/errors; false; }}").stdout
+            output = host.run(f"cd {HOME}; USER=nobody; {command} 2>/tmp/errors || {{ cat /tmp/errors; false; }}", input=self.token).stdout
             if "token create" in command:
                 self.token = output.strip()
 

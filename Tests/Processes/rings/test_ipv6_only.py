@@ -4,7 +4,7 @@ import pathlib
 import sys
 
 import pytest
-from family_hosts import ECHO, LINK_PORT, METRICS_PORT, OUTSIDE, Hosts, get, need_ipv6, shows, through, v4, v6
+from family_hosts import ECHO, LINK_PORT, METRICS_PORT, OUTSIDE, Hosts, need_ipv6, shows, through, v4, v6
 from objects import document
 
 AT_A2, AT_OUTSIDE = f'"at": "{v6(2)}"', f'"at": "{v6(OUTSIDE)}"'

@@ -61,7 +61,7 @@ def settle(hosts):
 def test_install(hosts):
     for host in hosts:
         host.run(f"({TRACES}) >/opt/traces")
-        assert "mesh-node join TOKEN" in host.run("apt-get install -y --no-install-recommends /opt/1.deb").stdout
+        assert "mesh-node join\n" in host.run("apt-get install -y --no-install-recommends /opt/1.deb").stdout
         assert (show(host, "UnitFileState"), show(host, "ActiveState")) == ("enabled", "inactive")
     hosts[0].run("mesh-node check; systemd-analyze verify --man=no mesh-node.service; systemd-analyze security --threshold=25 mesh-node")
     manual = hosts[0].run("zcat /usr/share/man/man1/mesh-node-join.1.gz").stdout

@@ -53,7 +53,7 @@ def test_install_and_join_by_the_advice_of_check(lab):
     n1, n2 = lab.hosts
     for host in lab.hosts:
         host.run(f"({TRACES}) >/opt/traces")
-        assert "mesh-node join TOKEN" in host.run("rpm --install /opt/1.rpm").stdout
+        assert "mesh-node join\n" in host.run("rpm --install /opt/1.rpm").stdout
         assert (show(host, "UnitFileState"), show(host, "ActiveState")) == ("enabled", "inactive")
         follow_advice(host, "firewalld closes 15008/tcp, 15010/tcp, 15010/udp in the zone public")
     n1.run(f"mesh-node bootstrap shop --address {n1.address} --gateway")

@@ -111,7 +111,7 @@ def test_the_readme_makes_a_cluster_that_serves_bookinfo(cluster):
             command = f"systemd-run --unit terminal --working-directory /srv --property KillMode=mixed --property KillSignal=SIGINT {command}"
         elif re.search("bootstrap|join", command):
             command += f" --timeout {PATIENCE}s"
-        said = machine.run(command.replace("TOKEN", token)).stdout
+        said = machine.run(f"echo {token} | {command}" if "join" in command else command).stdout
         if "token create" in command:
             token = said.strip()
     await_pages(cluster.all)

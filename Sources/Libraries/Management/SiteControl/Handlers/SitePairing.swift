@@ -186,7 +186,7 @@ struct SitePairing: Sendable {
 
   private func checkIsInvited(by token: SiteToken) throws {
     guard token.guestExports == nil || domain == token.guestDomain else {
-      throw AdminFailure.invalid("the token is for the guest \(token.invited); on a host without a node: mesh-node join TOKEN")
+      throw AdminFailure.invalid("the token is for the guest \(token.invited); on a host without a node: mesh-node join")
     }
     guard token.invited == cluster.siteName, !token.addresses.isEmpty else {
       throw AdminFailure.invalid(

@@ -1,5 +1,6 @@
 import CLinux
 import Cluster
+import Glibc
 import Primitives
 
 enum TokenArgument {
@@ -9,6 +10,13 @@ enum TokenArgument {
   /// - Parameter argument: the file that holds the token, with or without `@`; `-` for standard input; or the token itself.
   static func text(_ argument: String) throws -> String {
     try read("join token", argument, isPath: argument.utf8.count < bytesMin && !argument.hasPrefix("mesh"))
+  }
+
+  /// The join token that the user pastes, or that standard input has. sudo writes a command's arguments to the journal, where a
+  /// token would admit a node until it is used up.
+  static func asked() throws -> String {
+    guard isatty(STDIN_FILENO) == 1 else { return try text("-") }
+    return getpass("Paste the join token (it is not shown): ").map { String(cString: $0) } ?? ""
   }
 
   static func bearer(_ argument: String) throws -> String { try read("token", argument) { $0 > ASCII.space } }

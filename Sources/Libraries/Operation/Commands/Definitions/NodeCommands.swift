@@ -89,7 +89,7 @@ extension Command {
     if isInstalled {
       answer["message"]?.replace(
         "mesh-node start --rejoin --node \(client.node)",
-        with: "sudo mesh-node join TOKEN (see 'Bring a node back' in the manual)")
+        with: "sudo mesh-node join (see 'Bring a node back' in the manual)")
     }
     return try report(answer, arguments)
   }

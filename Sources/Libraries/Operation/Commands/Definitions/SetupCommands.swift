@@ -88,25 +88,26 @@ extension Command {
   }
 
   static let join = Command(
-    "join", .run, scope: .node, operands: "TOKEN", summary: "add this host to a cluster, using a join token",
+    "join", .run, scope: .node, operands: "[@FILE]", summary: "add this host to a cluster, using a join token",
     discussion: """
       Writes /etc/mesh/cluster.json, starts mesh-node.service and waits until the node is a member. It needs the
       package and root. The node takes the name of the host unless you give --node.
 
-      TOKEN is the output of mesh-node token create on a member. Write @FILE to read it from a file, or - to read it from
-      standard input. With a token from mesh-node site invite --guest, the host becomes a guest of that site instead.
+      The command asks for the token that mesh-node token create has printed on a member, or reads it from @FILE or from
+      standard input. A token that is typed as an argument ends up in sudo's log.
+      With a token from mesh-node site invite --guest, the host becomes a guest of that site instead.
 
       You can repeat the command. It leaves a healthy member as it is, and refuses options that differ from its file. After
       mesh-node node leave, other options or another cluster take effect, and the files that are in their way are renamed.
       """,
-    examples: ["sudo mesh-node join @token", "sudo mesh-node join @token --locality eu/zone-b --gateway"],
+    examples: ["sudo mesh-node join", "sudo mesh-node join @token --locality eu/zone-b --gateway"],
     options: [.value("address", "ADDRESS", "this host's address (default: the one that the members see and reach)")]
       + nodeOptions
   ) { arguments in
-    guard arguments.operands.count == 1 else {
-      throw UsageError("specify one token; to create it, run on a member: mesh-node token create")
-    }
-    let token: String = try TokenArgument.text(arguments.operands[0])
+    let usage = UsageError("specify one token; to create it, run on a member: mesh-node token create")
+    guard arguments.operands.count <= 1 else { throw usage }
+    let token: String = try arguments.operands.first.map(TokenArgument.text) ?? TokenArgument.asked()
+    guard !token.isEmpty else { throw usage }
     if let guest = try GuestStart(token) { return try await guest.install(arguments) }
     let joining = try TokenStart(token)
     let service = try SystemService(arguments)

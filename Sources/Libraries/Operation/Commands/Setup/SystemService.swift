@@ -14,7 +14,7 @@ struct SystemService {
   /// A member that lags behind the log may refuse a new token for a moment.
   private static let refusalGracePeriod: Duration = .seconds(5)
 
-  static let joinAfterLeaving: String = "sudo mesh-node join TOKEN, since the node has left its cluster"
+  static let joinAfterLeaving: String = "sudo mesh-node join, since the node has left its cluster"
 
   /// Also true while the unit starts or stops, and between two starts.
   static var isActive: Bool {

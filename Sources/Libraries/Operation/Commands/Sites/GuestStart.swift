@@ -14,7 +14,7 @@ public struct GuestStart {
     do { token = try SiteToken(parsing: text) } catch { throw CommandFailure(error.description) }
     guard token.guestExports != nil else {
       throw CommandFailure(
-        "the token invites the whole cluster \(token.invited); on one of its nodes: mesh-node site join TOKEN")
+        "the token invites the whole cluster \(token.invited); on one of its nodes: mesh-node site join @FILE")
     }
   }
 
