@@ -13,6 +13,9 @@ public struct WorkloadUsers: Sendable, Hashable {
 
   public init() {}
 
+  /// The users that count as the application itself. They reach its ports without passing its policies.
+  public var ofApplication: Set<uid_t> { own }
+
   /// The users that may call through the workload's ports in a hardened cluster; nil means all.
   ///
   /// Root is one of them, unless the node runs as root: the node connects to the ports that others register.

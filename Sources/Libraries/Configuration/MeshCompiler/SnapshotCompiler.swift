@@ -244,11 +244,12 @@ public struct SnapshotCompiler: Sendable {
     pool.workloads.record(key).map { access.policies(of: $0, as: service, in: pool.catalog) } ?? AccessPolicies()
   }
 
-  /// Whether policies would refuse some caller at this port if the workload were running.
-  public func restrictsAccess(to record: WorkloadRecord, port: UInt16) -> Bool {
-    ([nil] + pool.catalog.services(of: record)).map { access.policies(of: record, as: $0, in: pool.catalog) }.contains {
-      $0.mutualTLS.holds(forPort: port) || !$0.requests.isEmpty || !$0.connections.isEmpty
-    }
+  /// What policies would forbid if the workload were running.
+  public func restriction(of record: WorkloadRecord) -> Restriction {
+    let policies = ([nil] + pool.catalog.services(of: record)).map { access.policies(of: record, as: $0, in: pool.catalog) }
+    let scope = sidecars.scope(of: ClientScope(namespace: record.namespace, labels: record.labels))
+    return Restriction(
+      ports: policies.reduce(.empty) { $0.union($1.restrictedPorts) }, isRegistryOnly: !settings.allowsAny(within: scope))
   }
 
   public var hasDefaultDeny: Bool { access.hasDefaultDeny }

@@ -56,7 +56,7 @@ package struct CaptureFeed: SnapshotInput, SnapshotSubscriber {
         + served.listeners.filter { !$0.listener.isUDP }.compactMap { $0.address?.port }
       let ports = record.ports.filter { !taken.contains($0) }
       func isClosed(_ port: UInt16) -> Bool {
-        record.failsClosed || compiler.restrictsAccess(to: record.workload(on: node), port: port)
+        record.failsClosed || compiler.restriction(of: record.workload(on: node)).ports.contains(port)
       }
       let closed = ports.filter(isClosed)
       let unit = StoppedUnit(unit: record.unit, ports: ports, closedPorts: closed)

@@ -81,11 +81,13 @@ public final class AuthorizationRules: Sendable, Hashable {
   /// Finds the few rules that can match a call among many.
   public let index: AuthorizationRuleIndex?
   let looksAtHeaders: Bool
+  let strangers: StrangerMatch
 
   public init(_ rules: [AuthorizationRule]) {
     self.rules = rules
     origins = rules.map(\.origin)
     index = AuthorizationRuleIndex(rules)
+    strangers = StrangerMatch(rules)
     looksAtHeaders = rules.contains { rule in
       (rule.operations.flatMap(\.self) + rule.conditions).contains { if case .header = $0.attribute { true } else { false } }
     }
