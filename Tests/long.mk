@@ -51,12 +51,12 @@ fuzz: libraries ## fuzz what reads bytes from the network: SECONDS=n for each ta
 h2spec: build ## run h2spec (in PATH, or H2SPEC=path) against the gateway, cleartext and TLS
 	scripts/test/h2spec $(RELEASE)/mesh-node
 
-simulate: libraries ## whole clusters in virtual time: SEEDS=n [SEED=x]
+simulate: libraries ## whole clusters in virtual time: SEEDS=n [FIRST=x], or one: SEED=x
 	$(compile) -c release --product simulate
-	$(RELEASE)/simulate $(if $(SEED),seed $(SEED),$(or $(SEEDS),100))
-	$(RELEASE)/simulate machines $(if $(SEED),1 $(SEED),$(or $(SEEDS),100))
-	$(RELEASE)/simulate operator $(if $(SEED),1 $(SEED),$(or $(SEEDS),100))
-	$(RELEASE)/simulate releases $(if $(SEED),1 $(SEED),$(or $(SEEDS),100))
+	$(RELEASE)/simulate $(if $(SEED),seed $(SEED),$(or $(SEEDS),100) $(FIRST))
+	$(RELEASE)/simulate machines $(if $(SEED),1 $(SEED),$(or $(SEEDS),100) $(FIRST))
+	$(RELEASE)/simulate operator $(if $(SEED),1 $(SEED),$(or $(SEEDS),100) $(FIRST))
+	$(RELEASE)/simulate releases $(if $(SEED),1 $(SEED),$(or $(SEEDS),100) $(FIRST))
 
 simulate-costs: libraries ## what a cluster costs by this machine's costs, in virtual time: NODES=n [CORES=n] [OPTIONS=item=µs]
 	$(compile) -c release --product simulate
