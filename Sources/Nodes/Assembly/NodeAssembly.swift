@@ -1,5 +1,6 @@
 import ACMEControl
 import Admin
+import Capture
 import Cluster
 import Consensus
 import FeatureSupport
@@ -116,8 +117,17 @@ extension NodeParts {
     -> ServedFeatures
   {
     let replaced = ReplacedProcesses()
+    let isInstalled: Bool = file.path == InstalledNode.clusterFile
+    let guards = isInstalled ? try? readFile(InstalledNode.guardsFile, bytesMax: CaptureLimits.storedGuardsBytesMax) : nil
     let capture = HostCapture(
       node: node.name, incarnation: incarnation, directory: directory,
+      hasOwnHost: isInstalled || IPAddress(node.address)?.isLoopback == false,
+      stored: guards.flatMap { try? JSONDecoder().decode(StoredGuards.self, from: Data($0)) },
+      store: { stored in
+        guard isInstalled else { return }
+        guard let stored else { return _ = unlink(InstalledNode.guardsFile) }
+        try replaceFile(InstalledNode.guardsFile, with: Array(JSONEncoder().encode(stored)), mode: 0o600)
+      },
       hasLeftovers: { await proxy.leftoverConnections() > 0 || !replaced.all.isEmpty },
       warn: { [log] in log.warning($0) })
     let stored = (try? storage.value(StoredFact.attachedUnits)).flatMap {

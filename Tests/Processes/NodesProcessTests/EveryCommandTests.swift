@@ -47,7 +47,7 @@ extension ProcessTests {
       "demo", "bootstrap", "join", "cluster init", "start", "check", "run", "exec", "adopt", "attach", "detach",
       "workload grant-user",
       "cluster restore", "cluster recover-quorum", "completion", "node maintenance begin", "node maintenance end",
-      "node clean-firewall",
+      "node clean-firewall", "node close-ports",
       "workload container-runtime install", "workload container-runtime remove", "workload container-runtime hold",
     ]
 

@@ -14,7 +14,19 @@ import Testing
     let exclusions = try Exclusions(outbound: excluded, inbound: excluded)
     let settings = HostCaptureSettings(
       selector: selector, inboundPorts: [9080], exclusions: exclusions, failsClosed: isClosed, guardsOtherPorts: true)
-    return CapturedWorkload(settings, outboundPort: port, isStrict: isClosed)
+    var workload = CapturedWorkload(settings, outboundPort: port)
+    workload.groupID = selector.controlGroup.map { _ in UInt64(port) }
+    return workload
+  }
+
+  private func strictRules(_ workloads: [CapturedWorkload]) -> HostRules {
+    let guards = workloads.compactMap { workload in
+      var strict = PortGuard(
+        [9080], at: nil, users: [7], Restriction(ports: .all), strictPorts: .all, capture: workload.settings)
+      strict?.groupID = workload.groupID
+      return strict
+    }
+    return HostRules(workloads, guards: guards)
   }
 
   @Test func `the narrowest selector decides`() throws {
@@ -27,7 +39,7 @@ import Testing
   }
 
   @Test func `only SYNs and the packets for declared ports meet the rules of workloads`() throws {
-    let rules = HostRules(try (1...3).map { try workload(.controlGroup(ControlGroup("g\($0)")), port: $0, isClosed: true) })
+    let rules = strictRules(try (1...3).map { try workload(.controlGroup(ControlGroup("g\($0)")), port: $0, isClosed: true) })
     let lines = rules.ownedTables(named: "t").table.definition.split(separator: "\n")
     for chain in ["inbound", "strict"] {
       let hooked = lines.drop { $0 != "  chain \(chain) {" }.prefix { $0 != "  }" }.dropFirst(2).map(String.init)
@@ -53,8 +65,8 @@ import Testing
 
   @Test func `the outbound port of a control group that has gone stays guarded`() throws {
     var gone = try workload(.controlGroup(ControlGroup("gone")), port: 15_100, isClosed: true)
-    gone.hasProcesses = false
-    let rules = HostRules([gone])
+    gone.groupID = nil
+    let rules = strictRules([gone])
     let text = rules.baseTable.definition + rules.ownedTables(named: "t").table.definition
     #expect(text.contains("tcp dport { 15100 } reject") && !text.contains("cgroupv2"))
   }
@@ -91,7 +103,7 @@ import Testing
     }
     let accepted = Set(texts).sorted().filter { (try? Exclusion.parse([$0])) != nil }
     #expect(accepted.count > 20)
-    let rules = HostRules([try workload(.user(1000), port: 15_100, excluding: accepted, isClosed: true)])
+    let rules = strictRules([try workload(.user(1000), port: 15_100, excluding: accepted, isClosed: true)])
     for reinjects in [true, false] {
       let owned = rules.ownedTables(named: "t").replacement(reinjects: reinjects)
       #expect(cl_nft_try(rules.baseTable.replacement + owned) == 0)
@@ -117,11 +129,13 @@ import Testing
     let settings = HostCaptureSettings(
       selector: .controlGroup(try ControlGroup("a")), inboundPorts: [80], exclusions: exclusions, failsClosed: false,
       guardsOtherPorts: true)
-    func others(isStrict: Bool) -> [String] {
-      CapturedWorkload(settings, outboundPort: 1, isStrict: isStrict, exceptions: [82]).strict.filter(\.looksAtSockets).map(
-        \.match)
+    func others(at strict: PortSet) -> [String] {
+      var one = PortGuard([80], at: nil, users: [], Restriction(ports: strict), strictPorts: strict, capture: settings)
+      one?.groupID = 1
+      return (one?.strict ?? []).filter(\.looksAtSockets).map(\.match)
     }
-    #expect(others(isStrict: true).map { $0.contains("tcp dport != { 81, 82 } socket cgroupv2") } == [true])
-    #expect(others(isStrict: false).map { $0.contains("tcp dport { 82 } ") } == [true])
+    let allBut82 = PortSet.all.subtracting(PortSet([82]))
+    #expect(others(at: allBut82).map { $0.contains("tcp dport { 1-80, 83-65535 } socket cgroupv2") } == [true])
+    #expect(others(at: PortSet([82])).map { $0.contains("tcp dport { 82 } ") } == [true])
   }
 }

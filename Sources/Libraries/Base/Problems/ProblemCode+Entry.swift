@@ -255,7 +255,8 @@ extension Problem.Code {
       Entry(
         .warning,
         "A workload listens on a port that is not captured. The workload was started by `run`, or attached by an "
-          + "earlier version of mesh-node. At the level info, this code means something else: no ALLOW policy "
+          + "earlier version of mesh-node. At the level error, other hosts reach a port that a policy restricts, because the node "
+          + "cannot load packet rules. At the level info, no ALLOW policy "
           + "protects the attached workloads that the message names.",
         advice:
           "Attach the unit or container again, which captures all of its ports. If `run` starts the workload, add a "
@@ -357,7 +358,7 @@ extension Problem.Code {
     case .configuration:
       Entry(
         .info,
-        "A part of the configuration has no effect, or an application can be reached in a way that bypasses its policies.",
+        "A part of the configuration has no effect.",
         advice: "See `mesh-node analyze`.")
     case .settings:
       Entry(

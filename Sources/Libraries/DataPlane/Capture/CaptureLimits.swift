@@ -22,6 +22,8 @@ public enum CaptureLimits {
   /// The most (client address, STRICT port) pairs whose resets the kernel counts between two polls. Further pairs are still
   /// reset, but not counted.
   static let resetCallersMax = 1_024
+  /// The size of the stored guards. A thousand workloads with the usual few ports and exclusions need half a megabyte.
+  public static let storedGuardsBytesMax: Int = 32 << 20
   /// The timeout of a loopback probe. The kernel completes the handshake within `connect` unless a rule drops it.
   static let probeTimeout: Duration = .milliseconds(500)
 }

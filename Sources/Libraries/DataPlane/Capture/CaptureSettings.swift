@@ -3,7 +3,7 @@ import Networking
 import Primitives
 
 /// Selects the host processes whose traffic belongs to a workload.
-public enum ProcessSelector: Hashable, Sendable, CustomStringConvertible {
+public enum ProcessSelector: Hashable, Sendable, Codable, CustomStringConvertible {
   case controlGroup(ControlGroup)
   case user(uid_t)
 
@@ -65,8 +65,8 @@ public enum Exclusion: Hashable, Sendable {
 }
 
 /// The exclusions of one workload.
-public struct Exclusions: Hashable, Sendable {
-  let outbound: [Exclusion]
+public struct Exclusions: Hashable, Sendable, Codable {
+  public let outbound: [Exclusion]
   let inbound: [Exclusion]
 
   public static let none = Exclusions()
@@ -94,7 +94,7 @@ public struct Exclusions: Hashable, Sendable {
 }
 
 /// How a workload that shares the host's network is captured.
-public struct HostCaptureSettings: Hashable, Sendable {
+public struct HostCaptureSettings: Hashable, Sendable, Codable {
   public let selector: ProcessSelector
   public let inboundPorts: [UInt16]
   public let exclusions: Exclusions

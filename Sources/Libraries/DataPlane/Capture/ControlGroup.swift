@@ -73,10 +73,18 @@ public struct ControlGroup: Hashable, Sendable, CustomStringConvertible {
     return false
   }
 
+  /// Makes the group and those above it, where they do not exist.
+  func create() throws(CaptureError) {
+    guard var path = Self.mountPoint else { throw CaptureError("this host has no cgroup v2 hierarchy") }
+    for component in components {
+      path += "/\(component)"
+      guard mkdir(path, 0o755) == 0 || errno == EEXIST else { throw CaptureError("create \(path)", code: errno) }
+    }
+  }
+
   /// Moves this process into the group, which is made if necessary.
   public func enter() throws(CaptureError) {
-    guard Self.mountPoint != nil else { throw CaptureError("this host has no cgroup v2 hierarchy") }
-    guard mkdir(directory, 0o755) == 0 || errno == EEXIST else { throw CaptureError("create \(directory)", code: errno) }
+    try create()
     try SystemFile.write("\(getpid())", to: "\(directory)/cgroup.procs")
   }
 

@@ -13,6 +13,15 @@ public final class HostFirewall {
 
   /// - Parameter incarnation: tells this process's table from that of the node's previous one.
   public init(node: String, incarnation: UInt64) throws(CaptureError) {
+    nftables = try Self.open(for: node)
+    ownedName = "\(HostRules.ownedTablePrefix)\(node)_\(incarnation)"
+    DescriptorStore.shared.keep(nftables.socket, as: ownedName)
+  }
+
+  /// Whether the node has the privilege and the library, and no other node has rules on this host.
+  public static func isAvailable(to node: String) -> Bool { (try? open(for: node)) != nil }
+
+  private static func open(for node: String) throws(CaptureError) -> Nftables {
     guard Nftables.isPermitted else {
       throw CaptureError(
         "node \(node) needs CAP_NET_ADMIN to capture on the host (AmbientCapabilities=CAP_NET_ADMIN in its unit); "
@@ -24,9 +33,7 @@ public final class HostFirewall {
     {
       throw CaptureError("another node captures on this host (table \(other)): use that node, or --capture private")
     }
-    self.nftables = nftables
-    ownedName = "\(prefix)\(incarnation)"
-    DescriptorStore.shared.keep(nftables.socket, as: ownedName)
+    return nftables
   }
 
   deinit { DescriptorStore.shared.remove(ownedName) }
@@ -69,6 +76,17 @@ public final class HostFirewall {
   /// Removes everything that a stopped node has left. Returns false, and changes nothing, while a node captures.
   public static func removeLeftovers() throws(CaptureError) -> Bool {
     try unlessCapturing { nftables, _ throws(CaptureError) in try removeLastingParts(nftables) }
+  }
+
+  /// Loads the base table, unless it is there or a node captures. Returns whether it has done so.
+  static func restore(_ rules: HostRules) throws(CaptureError) -> Bool {
+    var isRestored: Bool = false
+    _ = try unlessCapturing { nftables, tables throws(CaptureError) in
+      guard !tables.contains(HostRules.baseTableName) else { return }
+      try nftables.run(rules.baseTable.replacement)
+      isRestored = true
+    }
+    return isRestored
   }
 
   /// Runs `change` with the names of the host's tables. Returns false instead while a node captures.

@@ -17,6 +17,8 @@ struct InboundScope: Hashable, Sendable {
   let exclusions: Exclusions
   private var family: PacketTable.Family = .inet
   private var comment: String = ""
+  /// The callers of this host that are exempt, if the scope is for that host's connections. Nil selects those of other hosts.
+  private var exemptCallers: [CallerTag]?
 
   /// Nil without a port.
   init?(ports: [UInt16], _ exclusions: Exclusions) {
@@ -44,28 +46,58 @@ struct InboundScope: Hashable, Sendable {
     self.exclusions = exclusions
   }
 
+  /// Selects the connections to some ports by their listening socket. Nil without a port.
+  ///
+  /// - Parameter group: the cgroup whose listeners are selected; nil for every listener of the network.
+  init?(listenersOf group: ControlGroup?, at ports: PortSet, _ exclusions: Exclusions) {
+    let ports: PortSet = ports.subtracting(PortSet(exclusions.inboundPorts))
+    guard !ports.isEmpty else { return nil }
+    // Match any socket, transparent or not, since an application's listener may be transparent too.
+    let parts = [
+      Rule.newConnection, ports == .all ? nil : "tcp dport \(Rule.set(ports))", group?.match ?? "socket transparent <= 1",
+    ]
+    kind = group == nil ? .allListeners : .someListeners
+    match = parts.compactMap(\.self).joined(separator: " ")
+    self.exclusions = exclusions
+  }
+
   /// The scopes of a host workload. Its declared ports are also matched by number, for packets that have no listener in its
   /// cgroup: on an established connection, after a SYN cookie, or while another program has the port.
   ///
-  /// - Parameter address: if set, a declared port matches only at this address or at a wildcard listener. If nil, it matches at any address.
+  /// - Parameter addresses: a declared port matches only at these or at a wildcard listener. If nil, it matches at any address.
   static func all(
-    of group: ControlGroup?, _ byListener: InboundScope?, declared: [UInt16], at address: IPAddress?, _ exclusions: Exclusions
-  )
-    -> [InboundScope]
-  {
-    var byNumber = InboundScope(ports: declared, exclusions)
-    var atWildcard: InboundScope?
-    if let address {
-      atWildcard = byNumber
-      atWildcard?.kind = .someListeners
-      atWildcard?.match += " \(Rule.newConnection) socket wildcard 1"
-      let family: PacketTable.Family = address.isV6 ? .ip6 : .ip
-      byNumber?.family = family
-      byNumber?.match += " \(family) daddr \(address)"
+    of group: ControlGroup?, _ byListener: InboundScope?, declared: [UInt16], at addresses: [IPAddress]?,
+    _ exclusions: Exclusions
+  ) -> [InboundScope] {
+    var scopes: [InboundScope] = []
+    if var byNumber = InboundScope(ports: declared, exclusions) {
+      for address in addresses ?? [] {
+        var atAddress: InboundScope = byNumber
+        atAddress.family = address.isV6 ? .ip6 : .ip
+        atAddress.match += " \(atAddress.family) daddr \(address)"
+        scopes.append(atAddress)
+      }
+      if addresses != nil {
+        byNumber.kind = .someListeners
+        byNumber.match += " \(Rule.newConnection) socket wildcard 1"
+      }
+      scopes.append(byNumber)
     }
-    var scopes = [byNumber, atWildcard, byListener].compactMap(\.self)
+    if let byListener { scopes.append(byListener) }
     for index in scopes.indices { scopes[index].comment = group?.ruleComment ?? "" }
     return scopes
+  }
+
+  /// The same ports, for the connections of this host's programs.
+  func ofLocalCallers(besides exempt: [CallerTag]) -> InboundScope {
+    var scope: InboundScope = self
+    scope.exemptCallers = exempt
+    return scope
+  }
+
+  private var origin: String {
+    guard let exemptCallers else { return "iif != \"lo\"" }
+    return "iif \"lo\" meta priority != { \(exemptCallers.map(\.description).joined(separator: ", ")) }"
   }
 
   /// Whether the scope can be used in a table of this family. An IPv4 table rejects IPv6 addresses, and vice versa.
@@ -95,7 +127,7 @@ struct InboundScope: Hashable, Sendable {
       guard case .addresses(let block) = exclusion, family == .inet || block.family == family.rawValue else { return nil }
       return "\(block.family) saddr \(block) accept"
     }
-    return (excluded + statements).map { "iif != \"lo\" \(match) \($0)\(comment)" }
+    return (excluded + statements).map { "\(origin) \(match) \($0)\(comment)" }
   }
 
   /// Applies a statement to new connections that were not redirected to a node. Use it after the capture chain.
@@ -109,12 +141,16 @@ struct InboundScope: Hashable, Sendable {
   /// For the prerouting hook. A SYN that reuses a four-tuple finds the socket in TIME-WAIT, which has no owner, and the kernel then
   /// gives it to the listener. TPROXY to the packet's own address ends that socket, and leaves the packet as it is.
   static func endTimeWait(for scopes: [InboundScope]) -> [String] {
-    guard scopes.contains(where: \.looksAtSockets) else { return [] }
-    return ["ip", "ip6"].map { "iif != \"lo\" \(Rule.newConnection) fib daddr type local tproxy \($0) to \($0) daddr" }
+    let origins = scopes.filter(\.looksAtSockets).map {
+      $0.exemptCallers == nil ? $0 : $0.ofLocalCallers(besides: [.privileged])
+    }
+    return Set(origins.map(\.origin)).sorted().flatMap { origin in
+      ["ip", "ip6"].map { "\(origin) \(Rule.newConnection) fib daddr type local tproxy \($0) to \($0) daddr" }
+    }
   }
 }
 
-/// The rules that redirect connections from other hosts to the node's transparent listeners.
+/// The rules that redirect inbound connections to the node's transparent listeners.
 ///
 /// TPROXY in the prerouting hook misses two kinds of connection:
 /// - With `bridge-nf-call-iptables`, a bridge runs the hook itself, and the kernel forgets the chosen socket afterwards.
@@ -131,13 +167,16 @@ struct InboundRules: Sendable {
     "iif \"lo\" ct state untracked meta mark != \(TransparentProxy.mark) fib saddr type != local"
 
   private let captured: [InboundScope]
+  /// The scopes for this host's programs, which TPROXY never misses.
+  private let local: [InboundScope]
   /// The scopes that the input hook rejects by socket. They must skip TPROXY, which would substitute the node's socket.
   private let refused: [InboundScope]
   private let tproxy: [String]
 
   /// - Parameters: `v4` and `v6` are the ports of the node's listeners on loopback.
-  init(_ captured: [InboundScope], refusing refused: [InboundScope] = [], v4: UInt16, v6: UInt16) {
+  init(_ captured: [InboundScope], local: [InboundScope] = [], refusing refused: [InboundScope] = [], v4: UInt16, v6: UInt16) {
     self.captured = captured
+    self.local = local
     self.refused = refused.filter(\.looksAtSockets)
     tproxy = Self.tproxy(v4: v4, v6: v6)
   }
@@ -151,10 +190,11 @@ struct InboundRules: Sendable {
   /// - Parameter first: further rules for this hook, which see every packet.
   func prerouting(after first: [String] = []) -> Chain {
     var rules = refused.flatMap { $0.rules(["accept"]) }
-    rules += captured.flatMap { $0.rules($0.fitting(tproxy)) }
+    rules += (captured + local).flatMap { $0.rules($0.fitting(tproxy)) }
     rules += captured.flatMap { ofReinjected([$0], $0.fitting(tproxy)) }
     return Chain(
-      "inbound", .prerouting, first, only: InboundScope.packets(of: captured), InboundScope.endTimeWait(for: captured) + rules)
+      "inbound", .prerouting, first, only: InboundScope.packets(of: captured),
+      InboundScope.endTimeWait(for: captured + local) + rules)
   }
 
   /// Output hook rules that drop the reset from port 0 with which the kernel answers the original of a reinjected SYN.

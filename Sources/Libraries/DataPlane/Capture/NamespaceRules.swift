@@ -32,7 +32,8 @@ public struct NamespaceRules: Equatable, Sendable {
   /// - Parameter ports: the inbound ports to capture; nil for every port at which something listens.
   public init(ofContainerWith ports: [UInt16]?, _ exclusions: Exclusions) {
     self.exclusions = exclusions
-    inbound = if let ports { InboundScope(ports: ports, exclusions) } else { InboundScope(listenersOf: nil, exclusions) }
+    inbound =
+      if let ports { InboundScope(ports: ports, exclusions) } else { InboundScope(listenersOf: nil, at: .all, exclusions) }
     isOfContainer = true
   }
 

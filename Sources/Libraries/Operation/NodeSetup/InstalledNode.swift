@@ -6,6 +6,8 @@ public enum InstalledNode {
   public static let configurationDirectory = "/etc/mesh"
   public static let clusterFile = "\(configurationDirectory)/cluster.json"
   public static let stateDirectory = "/var/lib/mesh"
+  /// The restricted ports, for a boot at which the node does not start.
+  public static let guardsFile: String = "\(stateDirectory)/restricted-ports.json"
   /// Exists during maintenance, and lists the attached units that ran before, one a line.
   public static let maintenanceFile: String = "\(configurationDirectory)/maintenance"
   /// Carries the token from `mesh-node join` to the service.

@@ -1,8 +1,15 @@
 import Capture
+import Glibc
 import Networking
 import Primitives
 import SnapshotModel
 import Synchronization
+
+struct RunningUnit {
+  let facts: WorkloadFacts
+  let settings: HostCaptureSettings
+  let users: Set<uid_t>
+}
 
 /// An attached systemd unit as it was last registered.
 public struct AttachedRecord: Codable, Hashable, Sendable {
@@ -21,8 +28,14 @@ public struct AttachedRecord: Codable, Hashable, Sendable {
   let guardsOtherPorts: Bool?
   /// The unit's `HostCaptureSettings.address`, as text.
   let address: String?
+  let excludedOutbound: [String]?
+  /// The application's users.
+  let users: [uid_t]?
 
-  init(_ unit: String, in group: ControlGroup, _ facts: WorkloadFacts, _ settings: HostCaptureSettings) {
+  init(_ unit: String, in group: ControlGroup, _ running: RunningUnit) {
+    let (facts, settings) = (running.facts, running.settings)
+    users = running.users.sorted()
+    excludedOutbound = settings.exclusions.outbound.map(\.description)
     self.unit = unit
     ports = settings.inboundPorts
     controlGroup = group.description
@@ -35,6 +48,18 @@ public struct AttachedRecord: Codable, Hashable, Sendable {
     guardsOtherPorts = settings.guardedGroup != nil
     address = settings.address?.description
     failsClosed = settings.failsClosed
+  }
+
+  /// Nil if the record is unusable.
+  var capture: HostCaptureSettings? {
+    guard let group = try? ControlGroup(controlGroup),
+      let exclusions = try? Exclusions(outbound: excludedOutbound ?? [], inbound: excluded)
+    else { return nil }
+    var settings = HostCaptureSettings(
+      selector: .controlGroup(group), inboundPorts: ports, exclusions: exclusions, failsClosed: failsClosed,
+      guardsOtherPorts: guardsOtherPorts == true)
+    settings.address = address.flatMap { IPAddress($0) }
+    return settings
   }
 
   /// Returns a stand-in for the unit's workload, with just enough to find its policies.
@@ -72,20 +97,18 @@ public final class AttachedUnits: Sendable {
 
   /// Saves a record of each running unit that captures inbound calls. Forgets the running units that do not, and those for
   /// which `detached` is true. Returns the remaining records whose units are not running.
-  func stopped(besides running: [(facts: WorkloadFacts, settings: HostCaptureSettings)], detached: (AttachedRecord) -> Bool)
-    -> [AttachedRecord]
-  {
+  func stopped(besides running: [RunningUnit], detached: (AttachedRecord) -> Bool) -> [AttachedRecord] {
     var runningGroups: Set<String> = []
     let remaining = change { records in
-      for (facts, settings) in running {
-        guard let group = settings.selector.controlGroup else { continue }
+      for one in running {
+        guard let group = one.settings.selector.controlGroup else { continue }
         runningGroups.insert("\(group)")
-        if !settings.capturesInbound {
+        if !one.settings.capturesInbound {
           records["\(group)"] = nil
           continue
         }
         guard let unit = records["\(group)"]?.unit ?? AttachedUnit.owning(group)?.unit else { continue }
-        records["\(group)"] = AttachedRecord(unit, in: group, facts, settings)
+        records["\(group)"] = AttachedRecord(unit, in: group, one)
       }
       records = records.filter { !detached($0.value) }
     }

@@ -23,14 +23,14 @@ struct ListenerPlan {
   init(
     _ snapshot: MeshSnapshot, host: String, secondHost: String? = nil, meshPort: UInt16, forwards: [WorkloadKey: [PortForward]],
     captures: [WorkloadKey: NetworkCapture] = [:], hostCaptures: [WorkloadKey: HostCaptureSettings] = [:],
-    withheld: Set<GatewayBinding> = []
+    guardsPorts: Bool = false, withheld: Set<GatewayBinding> = []
   ) {
     self.withheld = withheld
     let hosts = NodeHosts(host, second: secondHost).all
     for host in hosts { add(.meshInbound, meshPort, on: host) }
     // Outbound ports take precedence over Gateway ports, since applications are already configured with them.
     for workload in snapshot.localWorkloads { addOutbound(workload, snapshot, host, forwards, captures, hostCaptures) }
-    if hostCaptures.values.contains(where: \.capturesInbound) {
+    if guardsPorts || hostCaptures.values.contains(where: \.capturesInbound) {
       for address in Self.redirectTargets { add(.capturedInbound, HostRules.inboundPort, on: "\(address)") }
     }
     // Each place gets one listener, however many gateways share it, and a withheld place gets none.
@@ -61,6 +61,7 @@ struct ListenerPlan {
     self.init(
       state.snapshot, host: layout.settings.localAddress, secondHost: layout.settings.secondAddress, meshPort: layout.meshPort,
       forwards: local.forwards, captures: local.captures, hostCaptures: local.hostCaptures,
+      guardsPorts: state.localCallers != nil,
       withheld: Self.uncertifiedGateways(of: state.snapshot, state.identities, open: open))
   }
 

@@ -2,6 +2,7 @@ import Consensus
 import JOSE
 import MeshCompiler
 import MeshObjects
+import Networking
 import Primitives
 import Proxy
 import SnapshotModel
@@ -33,8 +34,8 @@ public struct ServedSnapshot: Sendable {
   public let floatingHolders: [String: String]
   /// The certificates in use; nil while the node has only the one that it started with.
   public let certificates: CertificateManager.Holdings?
-  /// Ports of applications that other hosts reach only through this node.
-  public var capturedPorts: [UInt16] = []
+  /// The restricted ports that no packet rule guards, since this node cannot load any.
+  public var unguardedPlaces: [WorkloadKey: [SocketAddress]] = [:]
   public var stoppedUnits: [StoppedUnit] = []
   /// Whether a default-deny policy exists. Computed only on a node with captured workloads.
   public var hasDefaultDeny: Bool = false

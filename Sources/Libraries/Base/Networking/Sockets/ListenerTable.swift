@@ -24,7 +24,6 @@ public final class ListenerTable: Sendable {
 
   // From linux/inet_diag.h.
   private static let v6OnlyAttribute: UInt16 = 11
-  private static let controlGroupAttribute: UInt16 = 21
 
   public let descriptor: Int32
   private let dump: Mutex<SocketDump>
@@ -46,11 +45,8 @@ public final class ListenerTable: Sendable {
 
   private static func entry(_ message: SocketDump.Message) -> Entry? {
     guard let address = message.localAddress else { return nil }
-    let group = message.attribute(controlGroupAttribute).flatMap { bytes in
-      bytes.count == 8 ? bytes.withUnsafeBytes { $0.loadUnaligned(as: UInt64.self) } : nil
-    }
     return Entry(
-      address: address, port: message.localPort, controlGroup: group ?? 0, user: message.user,
+      address: address, port: message.localPort, controlGroup: message.controlGroup ?? 0, user: message.user,
       isV6Only: message.attribute(v6OnlyAttribute)?.first == 1, isBoundToDevice: message.interface != 0)
   }
 }

@@ -7,6 +7,7 @@ struct SocketDump {
   /// An `inet_diag_msg` and its attributes.
   struct Message {
     private static let fixedBytes: Int = 72
+    private static let controlGroupAttribute: UInt16 = 21
 
     private let bytes: ArraySlice<UInt8>
 
@@ -22,6 +23,13 @@ struct SocketDump {
     /// The index of the interface that the socket is bound to, or 0.
     var interface: UInt32 { Netlink.long(bytes.dropFirst(40)) }
     var user: uid_t { Netlink.long(bytes.dropFirst(64)) }
+
+    /// The id of the cgroup in which the socket was created; nil before Linux 5.8.
+    var controlGroup: UInt64? {
+      attribute(Self.controlGroupAttribute).flatMap { bytes in
+        bytes.count == 8 ? bytes.withUnsafeBytes { $0.loadUnaligned(as: UInt64.self) } : nil
+      }
+    }
 
     func attribute(_ type: UInt16) -> ArraySlice<UInt8>? { Netlink.value(at: [type], in: bytes.dropFirst(Self.fixedBytes)) }
 

@@ -6,7 +6,8 @@ import Glibc
 public final class SocketOwners {
   private var descriptor: Int32 = -1
   private var sequence: UInt32 = 0
-  private let message = UnsafeMutableRawBufferPointer.allocate(byteCount: Response.bytes, alignment: 8)
+  private let message = UnsafeMutableRawBufferPointer.allocate(byteCount: Response.bytesMax, alignment: 8)
+  private var received: Int = 0
 
   // From linux/netlink.h, linux/sock_diag.h and linux/inet_diag.h.
   private static let byFamily: UInt16 = 20
@@ -19,6 +20,7 @@ public final class SocketOwners {
     static let type = 4
     static let flags = 6
     static let sequence = 8
+    static let bytes: Int = 16
   }
 
   /// Offsets of `inet_diag_req_v2` behind the header.
@@ -33,12 +35,13 @@ public final class SocketOwners {
     static let bytes = 72
   }
 
-  /// Offsets of `inet_diag_msg` behind the header. The attributes that follow it are not read.
+  /// Offsets of `inet_diag_msg` behind the header. Its attributes follow.
   private enum Response {
     static let state = 17
     static let user = 80
     static let inode = 84
     static let bytes = 88
+    static let bytesMax: Int = 256
   }
 
   public init() {}
@@ -71,9 +74,16 @@ public final class SocketOwners {
     guard cl_send(descriptor, message.baseAddress, Request.bytes) == Request.bytes else { return nil }
     // The kernel replies synchronously during `send`, so the response is ready to read.
     while case .bytes(let count) = Socket.read(descriptor, into: message) {
-      if word(at: Header.sequence) == sequence { return count == Response.bytes ? owner : nil }
+      received = count
+      if word(at: Header.sequence) == sequence { return count >= Response.bytes ? owner : nil }
     }
     return nil
+  }
+
+  /// The owner of the client's socket, and the id of the control group in which the socket was made.
+  public func client(at peer: SocketAddress, connectedTo local: SocketAddress) -> (user: uid_t, controlGroup: UInt64?)? {
+    guard let user = owner(ofClient: peer, connectedTo: local) else { return nil }
+    return (user, SocketDump.Message(Array(message[Header.bytes..<received])[...])?.controlGroup)
   }
 
   private var owner: uid_t? {

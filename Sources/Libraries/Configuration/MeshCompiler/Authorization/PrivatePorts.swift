@@ -8,6 +8,9 @@ import SnapshotModel
 /// - Programs on the same host and containers on a shared network, because they could reach the ports before the adoption.
 /// - Callers from the root namespace, such as the default gateway, because a gateway calls only what an operator has routed.
 struct PrivatePorts {
+  /// A workload of the host that calls a restricted port directly comes from here.
+  private static let loopback: [String] = ["127.0.0.1", "::1"]
+
   private let rules: [AuthorizationRule]
 
   /// - Parameter neighbours: the workloads of the same node.
@@ -17,7 +20,7 @@ struct PrivatePorts {
     rules = [false, true].enumerated().compactMap { number, admitsContainers in
       let ports = labels.filter { $0.admitsContainers == admitsContainers }.map { ValueMatch.ports($0.ports) }
       guard !ports.isEmpty else { return nil }
-      let admitted = neighbours.filter { admitsContainers || $0.sharesNetwork(with: record) }.map(\.address)
+      let admitted = neighbours.filter { admitsContainers || $0.sharesNetwork(with: record) }.map(\.address) + Self.loopback
       let source = [
         AttributeTest(.namespace, any: [.present], none: [.exact(Array(rootNamespace.utf8))]),
         AttributeTest(

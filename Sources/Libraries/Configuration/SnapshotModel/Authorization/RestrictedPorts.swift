@@ -3,6 +3,7 @@ import Primitives
 extension AccessPolicies {
   /// The ports at which a stranger, who calls in plaintext and without an identity, may be refused.
   public var restrictedPorts: PortSet {
+    guard !isEmpty else { return .empty }
     // An application trusts the headers in which a token's claims arrive, so only the node may write them.
     if tokens.contains(where: { $0.isRequired || $0.payloadField != nil || !$0.claimFields.isEmpty }) { return .all }
     return mutualTLS.ports.union(requests.restrictedPorts).union(connections.restrictedPorts)

@@ -153,6 +153,12 @@ struct InboundTargets: Sendable {
     byAddress.isEmpty ? nil : byAddress[Self.normal(address)]
   }
 
+  /// The target that is registered with this port on loopback, where it is the only one. Its application may listen elsewhere too.
+  func onLoopback(port: UInt16) -> InboundTarget? {
+    let found = byAddress.filter { $0.key.port == port && $0.key.ip?.isLoopback == true && !$0.key.isInPrivateNetwork }
+    return found.count == 1 ? found.first?.value : nil
+  }
+
   /// Whether every application address here is also an application address in `other`.
   func isWithin(_ other: InboundTargets) -> Bool { byAddress.keys.allSatisfy { other.byAddress[$0] != nil } }
 

@@ -160,6 +160,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
       guard snapshot.localWorkloads.indices.contains(local) else {
         if caller.port.isCapturedInbound, let target = state.capturedTarget(of: caller) {
           peers.inbound = target
+          peers.source = caller.peer.flatMap(meshSource)
           peers.destination = snapshot.localWorkloads[target.localWorkload].workload
           return true
         }
@@ -243,7 +244,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
     if head.headers.mayContain(anyOf: Names.neverFromClients) { removeFieldsOfMesh() }
     if isGateway {
       guard writeGatewayHeaders() else { return false }
-    } else if peers.inbound == nil || caller.peer == nil {
+    } else if peers.inbound == nil || caller.peer == nil || caller.port.isCapturedInbound {
       head.headers.remove(.forwardedClientCert)
     }
     return true

@@ -46,7 +46,7 @@ extension ProxyListener.Kind {
 
 /// Enforces `PortUsers` on the clients of one worker.
 final class PortUserCheck {
-  private let owners = SocketOwners()
+  let owners = SocketOwners()
 
   /// Whether the client's OS user may connect. A client whose user the kernel cannot report is rejected.
   func admits(

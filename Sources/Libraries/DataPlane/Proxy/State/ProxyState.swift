@@ -17,6 +17,8 @@ public struct ProxyState: Sendable {
   public var transparentWorkloads: Set<String>
   /// The socket ownership of host-network workloads whose undeclared ports are captured, by `namespace/name`.
   public var socketOwners: [String: SocketOwnership] = [:]
+  /// Set while packet rules lead the connections to restricted ports of the host to the node.
+  public var localCallers: LocalCallers?
   public var confinement: HostConfinement
   /// nil: every user of the host may call through the ports of every workload.
   public var portUsers: PortUsers?

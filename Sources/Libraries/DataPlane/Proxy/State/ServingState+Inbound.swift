@@ -171,6 +171,6 @@ extension ServingState {
         inboundTargets.otherPort(port, ofLocal: index).map { _ in inboundTargets.port(port, ofLocal: index, at: "") }
       }
     }
-    return inboundTargets.at(caller.localAddress) ?? inboundTargets.byPort[port]
+    return inboundTargets.at(caller.localAddress) ?? inboundTargets.byPort[port] ?? inboundTargets.onLoopback(port: port)
   }
 }

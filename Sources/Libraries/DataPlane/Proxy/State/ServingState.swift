@@ -66,6 +66,7 @@ final class ServingState: Sendable {
   /// Index into `snapshot.localWorkloads` by `WorkloadFacts.key`.
   private let localByKey: ByteTable<Int>
   let inboundTargets: InboundTargets
+  let localCallers: LocalCallers?
   let workloadAddresses: Lazy<WorkloadAddresses>
   let clientAddresses: ClientAddresses
   let otherPorts: OtherPortListeners
@@ -137,6 +138,7 @@ final class ServingState: Sendable {
     localByKey = ByteTable(local)
     let targets = InboundTargets(state.snapshot)
     inboundTargets = targets
+    localCallers = state.localCallers
     workloadAddresses = Lazy { [snapshot = state.snapshot] in WorkloadAddresses.onThisHost(snapshot) }
     clientAddresses = ClientAddresses(state.snapshot, transparent: state.transparentWorkloads)
     otherPorts = OtherPortListeners(state.snapshot, owners: state.socketOwners)

@@ -153,8 +153,7 @@ struct ClusterStatus {
   private static func notes(of serving: ServedSnapshot?, _ gaps: [GuardGap]) -> [String] {
     guard let serving else { return [] }
     let findings: [Finding] = serving.findings + gaps.filter { $0.effect == .unattached }.map(\.finding)
-    return serving.reachablePorts(.ofThisHost).map(\.note)
-      + findings.map(note).removingRepeats()
+    return findings.map(note).removingRepeats()
   }
 
   private static func note(_ finding: Finding) -> String { "\(finding.object) \(finding.path): \(finding.reason)" }

@@ -1,3 +1,4 @@
+import AdminProtocol
 import Capture
 import Dispatch
 import FeatureSupport
@@ -57,11 +58,15 @@ package actor CaptureWatch: NodeComponent {
 
   package func problems() async -> [Problem] {
     let captured = await workloads.registrations.filter { $0.hostCapture != nil || $0.capture != nil }
-    guard !captured.isEmpty else { return [] }
+    let unguarded = (await snapshots.serving?.reachablePorts(.ofThisHost) ?? []).map {
+      Problem(.openPort, $0.reason, severity: .error, remedy: ReachablePort.hint)
+    }
+    guard !captured.isEmpty else { return unguarded }
     var redirect = Problem(
       .captureBlocked, RedirectProbe.finding(about: blocked, in: "this host"), remedy: RedirectProbe.remedy(for: blocked))
     redirect.probed = true
-    return (blocked.isEmpty ? [] : [redirect]) + Self.hiddenClients(of: captured) + Self.openPorts(of: captured) + openSockets
+    return unguarded + (blocked.isEmpty ? [] : [redirect]) + Self.hiddenClients(of: captured) + Self.openPorts(of: captured)
+      + openSockets
       + (await snapshots.serving.map { Self.openNamespaces(of: captured, in: $0) } ?? [])
   }
 

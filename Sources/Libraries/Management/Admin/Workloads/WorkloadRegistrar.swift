@@ -58,7 +58,7 @@ struct WorkloadRegistrar {
       }
       // A workload that names its outbound port is running already.
       if registration.outboundPort == nil { await node.startupBarrier.wait(for: registration.key) }
-      try await waitForCapture(of: registration, token: token)
+      try await waitForRules(of: registration, token: token)
       exchange.openStream {
         Task {
           await workloads.ended(registration.key, token: token)
@@ -98,9 +98,15 @@ struct WorkloadRegistrar {
     return asked
   }
 
-  private func waitForCapture(of registration: WorkloadRegistration, token: UInt64) async throws {
-    guard let settings = registration.hostCapture else { return }
-    do { try await node.features.hostCapture.waitUntilLoaded(settings) } catch {
+  /// An application must not start before its packet rules are in force. One that is running already is only reported.
+  private func waitForRules(of registration: WorkloadRegistration, token: UInt64) async throws {
+    do {
+      if let settings = registration.hostCapture { try await node.features.hostCapture.waitUntilLoaded(settings) }
+      let unguarded = await node.snapshots.serving?.unguardedPlaces[registration.key] ?? []
+      if registration.outboundPort == nil, let place = unguarded.first(where: { $0.ip?.isLoopback == false }) {
+        throw AdminFailure.invalid(ReachablePort(registration.key, at: place).note)
+      }
+    } catch {
       await node.workloads.ended(registration.key, token: token)
       throw error
     }

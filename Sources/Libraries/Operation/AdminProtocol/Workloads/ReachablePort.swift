@@ -1,4 +1,4 @@
-/// A port that a PeerAuthentication covers, but that others can still reach by bypassing the proxy.
+/// A restricted port that other hosts reach around the node, because the node cannot load packet rules.
 public struct ReachablePort: Codable, Sendable, Hashable {
   public var namespace: String
   public var workload: String
@@ -15,13 +15,11 @@ public struct ReachablePort: Codable, Sendable, Hashable {
   }
 
   public var reason: String {
-    """
-    STRICT does not hold for connections that go past the node: the application of \(namespace)/\(workload) listens on \(address), \
-    which others can reach
-    """
+    "the policies of \(namespace)/\(workload) do not hold at \(address), which other hosts reach around the node"
   }
-  public static let hint =
-    "have it listen on 127.0.0.1 and start it with: mesh-node run --address 127.0.0.1; or close the port in the host's firewall"
+  public static let hint: String =
+    "have it listen on 127.0.0.1 only, and start it with --address 127.0.0.1; or give the node CAP_NET_ADMIN and nftables, "
+    + "as the package does"
 
   public var note: String { "\(reason); \(Self.hint)" }
 }

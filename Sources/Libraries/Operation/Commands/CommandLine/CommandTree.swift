@@ -25,7 +25,7 @@ enum CommandTree {
   ]
 
   private static let nested: [[Command]] = [
-    place([.drain, .undrain, .maintenance, .reload, .leave, .forget, .grant, .cleanFirewall], under: "node"),
+    place([.drain, .undrain, .maintenance, .reload, .leave, .forget, .grant, .cleanFirewall, .closePorts], under: "node"),
     place([.initialize, .kubeconfig, .export, .diagnose, .backup, .restore, .recoverQuorum], under: "cluster"),
     place([.harden, .rotateJoinSecret, .rotateGossipKey], under: "cluster"),
     [.certificates.under("cert", as: "list"), .authority.under("cert"), .keepCertificate.under("cert", as: "keep")],

@@ -126,7 +126,7 @@ private struct Analysis {
       in: arguments.namespace, now: Int64(time(nil)))
     let ports = (live?.reachablePorts ?? []).map { port in
       Finding(
-        severity: .warning, code: Finding.Code.reachablePort, object: "Pod \(port.namespace)/\(port.workload)",
+        severity: .error, code: Finding.Code.reachablePort, object: "Pod \(port.namespace)/\(port.workload)",
         reason: port.reason + (port.node.map { " (node \($0))" } ?? ""), hint: ReachablePort.hint)
     }
     subject = (paths + (isLive ? ["the live configuration"] : [])).joined(separator: ", ")

@@ -1,5 +1,6 @@
 import Capture
 import Glibc
+import NodeSetup
 
 extension Command {
   static let attach = Command(
@@ -88,6 +89,7 @@ extension Command {
     ).run()
     if isAll {
       let isClean = try HostFirewall.removeLeftovers()
+      if isClean { unlink(InstalledNode.guardsFile) }
       lines.append(
         isClean
           ? "no capture rules are left" : "the running node removes its rules when no captured workload or connection is left")
