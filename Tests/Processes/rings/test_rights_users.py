@@ -108,7 +108,7 @@ def test_a_grant_allows_nothing_else(host):
             "the permission to administer": [("token", "create"), ("cluster", "backup", "/dev/null"), ("delete", "secret", "db"), ("node", "reload")],
             "the permission to read": [("members",), ("get", "secrets"), ("dashboard",)],
             "the user who has registered it": [("workload", "withdraw", "job-v1")],
-            "the account default": [("run", "--service", "web", "--version", "v2")],
+            "the account default": [("run", "--service", "web", "--version", "v2", "--service-account", "default")],
             "a command that the node runs": [("run", "--service", "web", "--version", "v2", "--port", "9433", "--health-exec", "true")],
             "port 9432": [("run", "--service", "web", "--version", "v2", "--service-account", "web", "--port", "9432", "--address", "127.0.0.1")],
         }

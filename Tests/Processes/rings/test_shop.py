@@ -188,6 +188,11 @@ def test_attach_compares_the_ports_before_and_after(shop):
     assert "MESH_GUARDED_PORTS=all" in host.text("cat /etc/mesh/workloads/slow.env")
     start_unit(host, "local", f"exec {server(9105, '127.0.0.1')}", ports=[9105])
     assert "attach it with --address 127.0.0.1" in host.text("timeout 60 mesh-node attach local --port 9105 --now")
+    # Attached again, a unit keeps its account, also if its file names none, as those of 0.6.0 may.
+    options = "/etc/mesh/workloads/local.env"
+    assert "--service-account=local" in host.text(f"cat {options}")
+    host.run(f"sed -i \"s/ '--service-account=local'//\" {options}; mesh-node attach local --port 9105")
+    assert "--service-account" not in host.text(f"cat {options}")
     host.run("systemctl stop slow; mesh-node policy allow mq mq; mesh-node delete authorizationpolicy allow-mq")
     assert "local.service" in host.text("mesh-node detach fragile slow local").partition("until it is restarted")[2]
     assert host.json("mesh-node status -o json")["unitsToRestart"] == ["local.service"]

@@ -257,7 +257,7 @@ def test_a_job_begins_with_a_certificate_of_the_present_ca_and_domain(lab):
                     "-keyout", "ca-key.pem", "-out", "ca-cert.pem"], cwd=jobs.directory, check=True, capture_output=True)
     shutil.copy(f"{jobs.directory}/ca-cert.pem", f"{jobs.directory}/root-cert.pem")
     job = [*jobs.prefix("n1"), jobs.program, "exec", "--config", jobs.cluster_file, "--capture", "private", "--",
-           "cat", f"{jobs.directory}/.mesh/n1/pki/workload.default.default-cert.pem"]
+           "cat", f"{jobs.directory}/.mesh/n1/pki/workload.default.exec-cert.pem"]
     for change, issuer, domain in ((("cert", "ca", "use", jobs.directory), "operator", "jobs"), (("cert", "ca", "built-in"), "jobs.example", "jobs"),
                                    (("site", "domain", "later.example"), "jobs.example", "later")):
         jobs.command(*change, timeout=300)

@@ -62,6 +62,13 @@ def test_a_node_is_upgraded(mesh_node, mesh, node):
 
 
 @pytest.mark.step
+def test_running_workloads_keep_their_account_and_check_names_the_next(mesh_node, mesh):
+    with mesh.commands_of(mesh_node):
+        assert {one["serviceAccount"] for one in mesh.json("workload", "list") if one.get("service") == "front"} == {"default"}
+        assert "default/front-v1 has the account default, and gets front at its next start" in mesh.outcome("check")[1]
+
+
+@pytest.mark.step
 def test_the_upgraded_cluster_admits_a_node_of_the_last_release_by_its_token(mesh, last_release):
     mesh.check_token(last_release)
 

@@ -112,6 +112,7 @@ def check_attachment(hosts):
     eventually(lambda: "spare" not in healthy(hosts[0]), "spare is withdrawn", 60)
     hosts[2].run("systemctl start spare")
     settle(hosts)
+    assert {one["serviceAccount"] for one in ask(hosts[0], "workload list") if one.get("service") in UNITS} == {"default"}
     assert "usage error" not in hosts[2].run("journalctl").stdout
 
 

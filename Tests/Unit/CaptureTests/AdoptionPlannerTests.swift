@@ -30,7 +30,7 @@ extension AdoptionPlan {
   /// Without the options that all commands have.
   fileprivate var commands: [String] {
     steps.map {
-      $0.arguments.dropFirst().joined(separator: " ").replacing("--service \($0.service) --service-account", with: "as")
+      $0.arguments.dropFirst().joined(separator: " ").replacing("--service \($0.service)", with: "as \($0.service)")
         .replacing(" --now", with: "")
     }
   }
@@ -39,6 +39,11 @@ extension AdoptionPlan {
 }
 
 @Suite struct AdoptionPlannerTests {
+  @Test func `a command names the account where attach would ask for it`() throws {
+    #expect(
+      try adopt(unit("cron.service"), wish: { $0.namesAccounts = true }).commands == ["cron as cron --service-account cron"])
+  }
+
   @Test func `no probe goes to a proxy, or to a port that is known not to speak HTTP`() throws {
     let plan = try adopt(
       unit("haproxy.service", "0.0.0.0:80"), unit("tomcat10.service", "[::]:8080", "[::]:8009", "[::]:8443"),

@@ -60,7 +60,10 @@ public struct OptionsFile: Sendable {
     values(of: "service").last.map { (String(values(of: "namespace").last ?? "default"), String($0)) }
   }
 
-  public var serviceAccount: String { String(values(of: "service-account").last ?? "default") }
+  /// Nil if the account is that of the WorkloadGroup, or if an earlier release has left it at `default`.
+  public var namedAccount: String? { values(of: "service-account").last.map(String.init) }
+  public var serviceAccount: String { namedAccount ?? "default" }
+  public var group: String? { values(of: "group").last.map(String.init) }
 
   /// The further services of `--service-check`, in the namespace of `service`.
   public var checkedServices: [String] { values(of: "service-check").map { String($0.prefix { $0 != "=" }) } }

@@ -67,6 +67,8 @@ public enum AdminAPI {
   public static let absentServices = Route<NoBody, [AbsentServiceInfo]>("GET", "/v1/services/absent", .read)
   public static let forgetService = Route<ForgetServiceRequest, Reply>("POST", "/v1/services/forget", .administer)
   public static let register = Route<WorkloadRequest, JSONLines<WorkloadEventLine>>("POST", "/v1/workloads", .register)
+  public static let accountFacts: Route<NoBody, AccountFacts> = Route("GET", "/v1/workloads/account", .register)
+  public static let accountChanges: Route<NoBody, [AccountChange]> = Route("GET", "/v1/workloads/account-changes", .read)
   public static let withdraw = Route<[String: String], Reply>("POST", "/v1/workloads/withdraw", .register)
   public static let updateWorkload: Route<WorkloadRequest, Reply> = Route("POST", "/v1/workloads/update", .administer)
   public static let reportAttachment: Route<AttachmentReport, Reply> = Route("POST", "/v1/workloads/report", .administer)

@@ -10,6 +10,8 @@ public struct WorkloadRegistration: Sendable, Hashable {
   public var namespace: DNSLabel
   public var service: DNSLabel
   public var serviceAccount: DNSLabel
+  /// Whether neither an option nor a WorkloadGroup has named the account.
+  public var isAccountImplied: Bool = false
   public var labels: [WorkloadRegistryEntry.Label]
   /// IPv4 or IPv6 address at which the application listens.
   public var address: String

@@ -50,6 +50,8 @@ public struct AdoptionOptions: Sendable {
   public var names: [String: String] = [:]
   /// Further arguments of every command.
   public var options: [String] = []
+  /// Whether the commands need `--service-account`, because `attach` would not take the service's name by itself.
+  public var namesAccounts: Bool = false
 
   public init() {}
 }

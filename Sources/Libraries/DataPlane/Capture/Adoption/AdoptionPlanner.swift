@@ -245,7 +245,7 @@ public struct AdoptionPlanner {
     let service = ports.isEmpty && !found.onLoopback.isEmpty ? program.starts : nil
     let named = (program.kind == .container ? ["--container"] : []) + [service ?? program.attachName]
     var arguments = ["attach"] + (program.selector?.arguments ?? named)
-    arguments += ["--service", name, "--service-account", name]
+    arguments += ["--service", name] + (wishes.namesAccounts ? ["--service-account", name] : [])
     for port in ports {
       // An unnamed further port inherits the first port's protocol. An unknown protocol gets the default, as for a first port.
       let protocolName = port.protocol == "auto" ? "http" : port.protocol

@@ -11,6 +11,13 @@ public struct AttachedContainers: Hashable, Sendable {
     OptionsFile.names(in: optionsDirectory).compactMap { try? AttachedContainers(ContainerSelector(instance: $0)) }
   }
 
+  /// Whether containers are attached as this service without an account, which is then the node's to fill in.
+  public static func leavesAccount(of service: String, in namespace: String) -> Bool {
+    all.map(\.optionsFile).contains { file in
+      file.service.map { $0 == (namespace, service) } == true && file.namedAccount == nil
+    }
+  }
+
   public var unit: String { "mesh-container@\(selector.instance).service" }
   public var optionsFile: OptionsFile { OptionsFile(named: selector.instance, in: Self.optionsDirectory) }
   /// The arguments of `mesh-node attach --foreground`.

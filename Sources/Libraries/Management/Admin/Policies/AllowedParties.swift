@@ -66,27 +66,66 @@ struct AllowedCallers {
   let namespace: String
   let trustDomain: String
 
-  /// The SPIFFE ids of a caller.
-  ///
+  private static let namesShown: Int = 8
+
+  /// A caller's SPIFFE ids, each with the applications that were named; none if the account itself was named.
+  typealias Identities = [String: Set<String>]
+
   /// - Parameter others: returns the identities of callers that do not run now, such as timers. It is called only if no workload has the name.
-  func identities(of text: String, others: () async -> Set<String>) async throws(AdminFailure) -> Set<String> {
+  func identities(of text: String, others: () async -> Set<String>) async throws(AdminFailure) -> Identities {
     let parts = text.split(separator: "/", omittingEmptySubsequences: false).map(String.init)
     let namedNamespace = parts.count == 2 ? parts[0] : namespace
     var running = parts.count > 2 ? [] : snapshot.workloads(named: parts.last ?? "", in: namedNamespace)
     if running.isEmpty, parts.count == 1 {
       let accounts = AttachedUnit.accounts(of: text, in: namespace)
-      if !accounts.isEmpty { return Set(accounts.map { "spiffe://\(trustDomain)/ns/\(namespace)/sa/\($0)" }) }
+      if !accounts.isEmpty { return Self.each(accounts.map { "spiffe://\(trustDomain)/ns/\(namespace)/sa/\($0)" }, of: [text]) }
       let seen = await others().filter { $0.hasSuffix("/ns/\(namespace)/sa/\(text)") }
-      if !seen.isEmpty { return seen }
+      if !seen.isEmpty { return Self.each(Array(seen), of: []) }
       // Gateways run in a separate namespace, which users tend to forget.
       running = snapshot.workloads.ofThisSite.filter { $0.namespace == "istio-system" && $0.isNamed(text) }
     }
-    if !running.isEmpty { return Set(running.map(\.principal)) }
-    guard parts.count == 1 else { return ["\(try ExplainCaller.identity(written: text, trustDomain))"] }
+    if !running.isEmpty {
+      return Dictionary(grouping: running, by: \.principal).mapValues { workloads -> Set<String> in
+        let isAccount: Bool = parts.count == 2 && workloads.first?.serviceAccount == parts[1]
+        return isAccount ? [] : Set(workloads.map(\.canonicalService))
+      }
+    }
+    guard parts.count == 1 else { return ["\(try ExplainCaller.identity(written: text, trustDomain))": []] }
     throw AdminFailure(
       code: .notFound,
       message: "no workload of '\(text)' runs in namespace \(namespace), and none has called"
         + (snapshot.suggestion(for: text) ?? "; name its service account instead: \(namespace)/\(text)"))
+  }
+
+  private static func each(_ identities: [String], of applications: Set<String>) -> Identities {
+    Dictionary(identities.map { ($0, applications) }) { first, _ in first }
+  }
+
+  /// A policy sees only accounts, so it would admit whoever shares that of a named application. Any attachment of an earlier
+  /// release may have `default`, also one that is stopped on another host.
+  func refuseUnlisted(sharing identities: Identities) throws(AdminFailure) {
+    for (identity, named) in identities.sorted(by: { $0.key < $1.key }) where !named.isEmpty {
+      guard let (namespace, account) = (try? SPIFFEID(parsing: identity))?.workload else { continue }
+      let others: [String] = applications(of: account, in: namespace).subtracting(named).sorted()
+      guard !others.isEmpty || account == AccountFacts.unnamed else { continue }
+      let names: String = named.sorted().listed(atMost: Self.namesShown)
+      let admitted: String = others.isEmpty ? "every other workload with it" : others.listed(atMost: Self.namesShown)
+      throw AdminFailure.invalid(
+        "the account of \(names) is \(namespace)/\(account), so the policy would also admit \(admitted); "
+          + "\(SharedAccount.hint); or, to admit them all, name the caller \(namespace)/\(account)")
+    }
+  }
+
+  /// Those that run anywhere, and this host's stopped units. A command of `exec` only borrows an account.
+  private func applications(of account: String, in namespace: String) -> Set<String> {
+    let running: [WorkloadFacts] = snapshot.workloads.ofThisSite.filter {
+      $0.namespace == namespace && $0.serviceAccount == account
+    }
+    let stopped: [OptionsFile] = AttachedUnit.all.map(\.optionsFile).filter { file in
+      file.service?.namespace == namespace && file.serviceAccount == account && !running.contains { $0.name == file.workload }
+    }
+    return Set(running.map(\.canonicalService) + stopped.compactMap { $0.service?.name })
+      .subtracting([WorkloadFacts.commandService])
   }
 }
 

@@ -41,11 +41,15 @@ struct CallerAdmission {
     let target = try AllowTarget(request.target, in: request.namespace, snapshot)
     let control = cluster.view.control
     var policy = try stored(for: target, in: control)
-    let identities = try await identities(request, snapshot, besides: policy.principals)
+    let callers = AllowedCallers(snapshot: snapshot, namespace: request.namespace, trustDomain: settings.trustDomain)
+    let named = try await identities(request, callers, besides: policy.principals)
+    let identities = Set(named.keys)
     let principals = Set(identities.map { $0.replacing("spiffe://", with: "") })
     let ports = Set(request.ports)
     if !request.remove {
+      let before = policy.json
       policy.admit(principals, at: ports)
+      if policy.json != before { try callers.refuseUnlisted(sharing: named) }
     } else if !policy.remove(principals, at: ports) {
       // No rule named the callers, so nothing was removed. Say which other rules admit them.
       let access = await snapshots.accessPreview(with: [])
@@ -62,8 +66,8 @@ struct CallerAdmission {
     let access = await AccessChange.of(change, in: snapshots)
     let report = try await changes.change(change, wait: !request.dryRun, milliseconds: request.timeoutMilliseconds)
     var notes = access.map { Self.notes(on: $0, request, target, identities) } ?? []
-    notes += await Self.notes(
-      on: policy, request, target, snapshots.sharedAccounts().filter { identities.contains($0.principal) })
+    let shared = await snapshots.sharedAccounts().filter { named[$0.principal]?.isSuperset(of: $0.applications) == false }
+    notes += Self.notes(on: policy, request, target, shared)
     return AllowAnswer(policy: try MeshObject.decode(canonical: policy.json).yaml, notes: notes, report: report)
   }
 
@@ -84,17 +88,16 @@ struct CallerAdmission {
     return policy
   }
 
-  private func identities(_ request: AllowRequest, _ snapshot: MeshSnapshot, besides admitted: Set<String>) async throws
-    -> Set<String>
+  private func identities(_ request: AllowRequest, _ callers: AllowedCallers, besides admitted: Set<String>) async throws
+    -> AllowedCallers.Identities
   {
-    let callers = AllowedCallers(snapshot: snapshot, namespace: request.namespace, trustDomain: settings.trustDomain)
-    var identities: Set<String> = []
+    var identities: AllowedCallers.Identities = [:]
     for text in request.callers {
       let found = try await callers.identities(of: callerPrincipals.principal(of: text, in: request.namespace)) {
         let seen = await policyAdvisor.recordedCalls().0.calls.map(\.caller)
         return Set(seen + admitted.map { "spiffe://\($0)" })
       }
-      identities.formUnion(found)
+      identities.merge(found) { $0.isEmpty || $1.isEmpty ? [] : $0.union($1) }
     }
     return identities
   }

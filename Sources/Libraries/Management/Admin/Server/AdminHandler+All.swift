@@ -86,6 +86,10 @@ extension AdminHandler where Node == NodeServices {
     AdminHandler(streaming: AdminAPI.register) {
       try await $0.node.workloadRegistrar(for: $0.grantee).register($0.request, $0.exchange)
     },
+    AdminHandler(AdminAPI.accountFacts) {
+      await $0.node.defaultAccounts.facts(of: $0.query["namespace"] ?? "default", group: $0.query["group"], for: $0.grantee)
+    }.afterCatchUp(),
+    AdminHandler(AdminAPI.accountChanges) { await $0.node.defaultAccounts.changes() },
     AdminHandler(AdminAPI.withdraw) { try await $0.node.workloadRegistrar(for: $0.grantee).withdraw($1) },
     AdminHandler(AdminAPI.updateWorkload) {
       try await $0.node.workloadRegistrar(for: nil).update($1, from: $0.exchange.peer)

@@ -291,6 +291,10 @@ extension NodeServices {
 
   var absentServices: AbsentServices { AbsentServices(cluster: cluster, snapshots: snapshots) }
 
+  var defaultAccounts: DefaultAccounts {
+    DefaultAccounts(cluster: cluster, settings: settings, snapshots: snapshots, localWorkloads: workloads)
+  }
+
   var healthFailures: HealthFailures {
     HealthFailures(cluster: cluster, localWorkloads: workloads, nodeInspection: nodeInspection)
   }

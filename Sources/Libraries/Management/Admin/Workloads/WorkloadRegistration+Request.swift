@@ -47,7 +47,8 @@ extension WorkloadRegistration {
     self.init(
       name: try label("the workload's name", request.workloadName),
       namespace: try label("the namespace", request.namespace), service: try label("the service", request.service),
-      serviceAccount: try label("the service account", request.serviceAccount ?? "default"), labels: labels, address: address,
+      serviceAccount: try label("the service account", request.serviceAccount ?? AccountFacts.unnamed), labels: labels,
+      address: address,
       port: request.port == 0 ? nil : port, weight: request.weight, healthCheck: try HealthCheck(request),
       outboundPort: request.outboundPort,
       forwards: (request.forwards ?? []).map {
@@ -55,6 +56,7 @@ extension WorkloadRegistration {
       })
     try healthCheck.limitRights(to: peer)
     process = peer?.process
+    isAccountImplied = request.serviceAccount == nil || request.isAccountImplied == true
     try setAccess(by: request, from: peer)
     isGateway = XDSRole(labels: request.labels) == .envoyGateway
     outboundAddress = request.outboundAddress

@@ -12,7 +12,10 @@ public struct WorkloadRequest: Codable, Sendable, Hashable {
   public var servicePort: UInt16?
   public var portName: String?
   public var namespace: String
+  /// When nil, that of the WorkloadGroup, or else `default`.
   public var serviceAccount: String?
+  /// True if the command has chosen the account, and will choose again at its next start.
+  public var isAccountImplied: Bool?
   /// `http`, `http2`, `grpc`, `tcp`, or `auto` to detect the protocol from the first bytes.
   public var `protocol`: String
   /// Where the application listens; the node's address when nil.

@@ -27,7 +27,7 @@ extension Command {
         "how long each application may take to become healthy and to serve (default: \(RestartWatch.usualTimeout.asOption))"),
     ]
   ) { arguments in
-    let wishes = try AdoptionOptions(arguments)
+    var wishes = try AdoptionOptions(arguments)
     let format = try arguments.format
     let timeout = try arguments.duration("timeout") ?? RestartWatch.usualTimeout
     guard geteuid() == 0 else { throw CommandFailure("only root sees the sockets of all programs: sudo mesh-node adopt") }
@@ -39,6 +39,7 @@ extension Command {
       client: try AdminClient(arguments), nodeAddress: IPAddress(node.address) ?? .any,
       namespace: arguments.namespace)
     let survey = try surveyor.survey()
+    wishes.namesAccounts = try surveyor.client.accountFacts(of: surveyor.namespace) != AccountFacts()
     var planner = AdoptionPlanner(survey, wishes, lookUp: IPAddress.siteAddresses)
     planner.probe = PortProbe(client: surveyor.client, survey: survey).exposures
     var plan = try planner.plan()

@@ -20,7 +20,9 @@ struct UnitAttacher {
     facts = try unit.resolve()
     sockets = try unit.openSockets()
     unit.sockets = sockets.map { $0["Id"] }
-    workload = try AttachOptions(arguments, defaults: ["--service=\(unit.serviceName)"] + Self.socketDefaults(facts, arguments))
+    workload = try AttachOptions(
+      arguments.withAccount(defaultService: unit.serviceName, earlier: unit.optionsFile),
+      defaults: ["--service=\(unit.serviceName)"] + Self.socketDefaults(facts, arguments))
     // Keep only a TCP service registered after it stops; HTTP is better drained first. A template has no start or stop.
     let outlivesService = facts.leavesProcesses && workload.request.protocol == "tcp"
     // A health check that connects would start a service that was stopped.

@@ -18,10 +18,10 @@ extension Command {
       application listens on 127.0.0.1 only, add --address 127.0.0.1.
       """,
     examples: [
-      "sudo mesh-node attach reviews --service-account reviews --version v2 --port 9080 --now",
-      "sudo mesh-node attach postgresql@15-main --service db --service-account db --port 5432 --address 127.0.0.1 --protocol tcp --fail-closed",
-      "sudo mesh-node attach invoice.socket --service-account invoice --now",
-      "sudo mesh-node attach --container web --service-account web",
+      "sudo mesh-node attach reviews --version v2 --port 9080 --now",
+      "sudo mesh-node attach postgresql@15-main --service db --port 5432 --address 127.0.0.1 --protocol tcp --fail-closed",
+      "sudo mesh-node attach invoice.socket --now",
+      "sudo mesh-node attach --container web",
       "sudo mesh-node attach --compose shop",
     ],
     options: ContainerSelector.options + [

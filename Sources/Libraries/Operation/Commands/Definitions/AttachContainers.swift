@@ -5,6 +5,7 @@ import Glibc
 /// The forms of `attach` that capture a separate network namespace.
 extension Command {
   static func attachContainers(_ attached: AttachedContainers, _ arguments: Arguments) async throws -> ExitStatus {
+    let arguments = try withAccount(arguments, for: attached)
     let socketPath = arguments.value("engine-socket")
     let isForeground = arguments.flag("foreground")
     // At boot, the fail-closed rules must be in place before the container engine runs.
@@ -16,6 +17,16 @@ extension Command {
     return try await report(attached.attach(plan, containers: containers, joins: arguments.flag("join")), arguments)
   }
 
+  /// The services of a Compose project always have their own accounts. A follower cannot wait for the node, because its rules
+  /// must stand first, so it then leaves the choice to each `attach --pid`.
+  private static func withAccount(_ arguments: Arguments, for attached: AttachedContainers) throws -> Arguments {
+    if case .project = attached.selector { return arguments }
+    if arguments.flag("foreground"), try AttachedContainers.all.contains(attached) || !AdminClient(arguments).isListening {
+      return arguments
+    }
+    return try arguments.withAccount(defaultService: attached.selector.serviceName, earlier: attached.optionsFile)
+  }
+
   static func attachProcess(_ arguments: Arguments) throws -> ExitStatus {
     let options = try CaptureOptions(arguments)
     guard !options.failsClosed, !arguments.flag("now") else {
@@ -25,9 +36,12 @@ extension Command {
     let process = pid_t(try arguments.number("pid", in: 1...UInt64(pid_t.max)) ?? 0)
     let container = try CapturedContainer(of: process, WorkloadRequest(arguments), options.exclusions, for: client)
     defer { container.network.removeRoutes() }
-    return try WorkloadSupervisor(
+    let supervisor = WorkloadSupervisor(
       client: client, request: container.request, command: [], user: nil, stopTimeout: .zero, workloadSocket: "",
-      network: container.network, container: container
-    ).run()
+      network: container.network, container: container)
+    if AttachedContainers.leavesAccount(of: container.request.service, in: container.request.namespace) {
+      supervisor.keepAccount()
+    }
+    return try supervisor.run()
   }
 }

@@ -16,7 +16,7 @@ extension Command {
       "mesh-node exec --service-account web",
     ],
     options: [
-      .value("service-account", "NAME", "the service account in its identity (default: default)"),
+      .value("service-account", "NAME", "the service account in its identity (default: that of --service)"),
       .value("namespace", short: "n", "NAMESPACE", "its namespace (default: \(OptionDefault.namespace))"),
       .value("service", "NAME", "its name in metrics and logs (label app; default: exec)"),
       .value("label", "KEY=VALUE", "a further label; repeatable"),

@@ -3,6 +3,7 @@ import Cluster
 import Glibc
 import NodeSetup
 import Primitives
+import SnapshotModel
 
 extension Command {
   static let grantUser = Command(
@@ -13,12 +14,14 @@ extension Command {
       mesh-node node reload.
       """,
     examples: [
-      "sudo mesh-node workload grant-user reviews --service reviews --service-account reviews",
+      "sudo mesh-node workload grant-user reviews --service reviews",
       "sudo mesh-node workload grant-user deploy --namespace shop --service '*' --service-account '*' --capture",
     ],
     options: [
       .value("service", "SERVICE", "a service for which the user may register workloads, or * for all; repeatable"),
-      .value("service-account", "NAME", "a service account that the user may use, or * for all; repeatable (default: default)"),
+      .value(
+        "service-account", "NAME",
+        "a service account that the user may use, or * for all; repeatable (default: each SERVICE, and exec with --capture)"),
       .value("namespace", short: "n", "NAMESPACE", "their namespace (default: \(OptionDefault.namespace))"),
       .value("label", "KEY=VALUE", "a label that the user may set besides app and version; * allows any value; repeatable"),
       .value("port", "PORT", "allow a port below 1024, or one on which another user listens; repeatable"),
@@ -27,9 +30,10 @@ extension Command {
       .flag("no-reload", "only change the file"),
     ]
   ) { arguments in
-    let grant = try WorkloadGrant(arguments)
+    var grant = try WorkloadGrant(arguments)
     let file = try ClusterFile.load(arguments)
     let client = try AdminClient(arguments)
+    if grant.accounts.isEmpty { grant.accounts = try defaultAccounts(of: grant, file, client) }
     let isNew = !file.workloadUsers.contains(grant)
     if isNew { try add(grant, toFile: file.path) }
     var lines = ["\(file.path) \(isNew ? "now has" : "already has") this grant for \(grant.user)"]
@@ -41,6 +45,17 @@ extension Command {
     }
     lines.append("it applies from the node's next start, or after: mesh-node node reload")
     return try report(lines, arguments)
+  }
+
+  /// The accounts that the user's `run` and `exec` choose. A grant needs no running node, and those commands ask it again.
+  private static func defaultAccounts(of grant: WorkloadGrant, _ file: ClusterFile, _ client: AdminClient) throws -> [String] {
+    let rule: String? =
+      file.workloadUsers.title(naming: AccountFacts.unnamed, of: grant.namespace)
+      ?? (try? client.accountFacts(of: grant.namespace))?.ruleOnDefault
+    let services: [String] = grant.services + (grant.capture ? [WorkloadFacts.commandService] : [])
+    return try services.removingRepeats().compactMap {
+      try AccountChoice.account(of: $0, in: grant.namespace, given: AccountFacts(ruleOnDefault: rule))
+    }
   }
 
   private static func add(_ grant: WorkloadGrant, toFile path: String) throws {
@@ -60,18 +75,20 @@ extension Command {
 extension WorkloadGrant {
   fileprivate init(_ arguments: Arguments) throws {
     guard arguments.operands.count == 1, let user = arguments.operands.first else {
-      throw UsageError("specify one user: mesh-node workload grant-user reviews --service reviews --service-account reviews")
+      throw UsageError("specify one user: mesh-node workload grant-user reviews --service reviews")
     }
     let accounts = arguments.allValues("service-account")
     let services = arguments.allValues("service")
     guard !services.isEmpty || arguments.flag("capture") else {
       throw UsageError("specify the service: --service NAME; for exec alone, give --capture instead")
     }
+    // With every account, the user could call as any workload of the namespace, so that is never implied.
+    guard !accounts.isEmpty || !services.contains(Self.wildcard) else {
+      throw UsageError("with --service '*', specify the accounts: --service-account NAME, or '*' for all")
+    }
     // The user of a container, or of systemd's DynamicUser=, may have a numeric id but no name.
     if uid_t(user) == nil { _ = try HostUser(user) }
-    self.init(
-      user: user, namespace: arguments.namespace, accounts: accounts.isEmpty ? ["default"] : accounts,
-      services: services)
+    self.init(user: user, namespace: arguments.namespace, accounts: accounts, services: services)
     labels = try arguments.labels()
     ports = try arguments.allValues("port").map { text in
       guard let port = UInt16(text), port > 0 else { throw UsageError("--port is a number from 1 to 65535, not '\(text)'") }

@@ -15,7 +15,7 @@ extension Command {
         .value("service", "SERVICE", "the service that it belongs to (label app)"),
         .value("version", "NAME", "its version, which subsets select (label version; default: \(OptionDefault.version))"),
         .value("namespace", short: "n", "NAMESPACE", "its namespace (default: \(OptionDefault.namespace))"),
-        .value("service-account", "NAME", "the service account in its identity (default: default)"),
+        .value("service-account", "NAME", "the service account in its identity (default: SERVICE)"),
         .value("name", "NAME", "the name of the workload (default: SERVICE-VERSION)"),
         .value("label", "KEY=VALUE", "a further label; repeatable"),
         .value("weight", "N", "its share of the traffic, relative to other workloads (default: \(OptionDefault.weight))"),
@@ -139,6 +139,7 @@ extension Command {
       stopTimeout: try arguments.duration("stop-timeout") ?? OptionDefault.stopTimeout,
       workloadSocket: file.workloadSocketPath(of: node), network: network)
     supervisor.isGranted = file.workloadUsers.contains { $0.isFor(geteuid(), named: HostUser.current) }
+    if command.isEmpty, captured?.selector.controlGroup.flatMap(AttachedUnit.owning) != nil { supervisor.keepAccount() }
     supervisor.xds = xds.map { XDSLauncher($0, client: client, user: user) }
     return try supervisor.run()
   }

@@ -59,7 +59,7 @@ final class ForegroundCommand {
 
   private func keepRegistered() throws {
     // The node may be restarting.
-    if connection.isDue { try? connection.open() }
+    do { if connection.isDue { try connection.open() } } catch is CommandFailure {}
     do { _ = try connection.events() } catch let failure as AdminFailure
       where failure.code == .conflict && !spareNames.isEmpty
     {

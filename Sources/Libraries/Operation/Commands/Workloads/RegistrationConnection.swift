@@ -10,6 +10,8 @@ final class RegistrationConnection {
 
   let client: AdminClient
   var request: WorkloadRequest
+  /// Whether the account is still to be chosen, which takes an answer of the node.
+  var choosesAccount: Bool = true
   /// The latest `registered` event.
   private(set) var registration: WorkloadEventLine?
   private let network: ApplicationNetwork?
@@ -30,8 +32,15 @@ final class RegistrationConnection {
   /// Whether the connection is closed and the next attempt is due.
   var isDue: Bool { stream == nil && ContinuousClock.now >= nextAttempt }
 
+  /// Throws a `CommandFailure` while the node is away.
   func open() throws {
     nextAttempt = .now + Self.retryInterval
+    if choosesAccount, request.serviceAccount == nil {
+      let facts = try client.accountFacts(of: request.namespace, group: request.group)
+      request.serviceAccount = try AccountChoice.account(of: request.service, in: request.namespace, given: facts)
+      request.isAccountImplied = request.serviceAccount == nil ? nil : true
+      choosesAccount = false
+    }
     network?.expectNode()
     stream = try client.open(AdminAPI.register, request)
   }

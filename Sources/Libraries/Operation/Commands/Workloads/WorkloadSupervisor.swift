@@ -48,6 +48,9 @@ final class WorkloadSupervisor {
   private var request: WorkloadRequest { connection.request }
   private var registration: WorkloadEventLine? { connection.registration }
 
+  /// For a stored attachment, whose account was settled when it was attached.
+  func keepAccount() { connection.choosesAccount = false }
+
   /// Registers the workload, starts its command, and follows both until the command ends or a signal stops it.
   func run() throws -> ExitStatus {
     defer {

@@ -47,7 +47,7 @@ extension WorkloadGrant {
     capture = try object.optionalBool("capture") ?? false
     gateway = try object.optionalBool("gateway") ?? false
     try object.finish()
-    guard !accounts.isEmpty else { throw object.problem("accounts", #"name at least one, such as ["default"]"#) }
+    guard !accounts.isEmpty else { throw object.problem("accounts", #"name at least one, such as ["reviews"]"#) }
   }
 
   fileprivate var json: String {

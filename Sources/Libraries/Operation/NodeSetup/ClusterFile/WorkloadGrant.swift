@@ -26,3 +26,10 @@ public struct WorkloadGrant: Sendable, Hashable {
 
   public func isFor(_ id: uid_t, named name: String) -> Bool { user == name || user == "\(id)" }
 }
+
+extension [WorkloadGrant] {
+  /// Words for the first grant that lists the account by name; nil if none does.
+  public func title(naming account: String, of namespace: String) -> String? {
+    first { $0.namespace == namespace && $0.accounts.contains(account) }.map { "the grant of user \($0.user)" }
+  }
+}
