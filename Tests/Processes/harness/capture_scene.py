@@ -7,6 +7,7 @@ from capture_lab import CURL, shell
 from mesh import eventually
 
 STRICT = ("PeerAuthentication", "strict", {"mtls": {"mode": "STRICT"}})
+ALLOW_ALL = ("AuthorizationPolicy", "all", {"rules": [{}]})
 ATTACH_WEB = "mesh-node attach web --service-account web --port 8000 --port tcp=8001 --now"
 TRACES = "nft list ruleset; for v in 4 6; do ip -$v rule; ip -$v route show table all dev lo; done"
 

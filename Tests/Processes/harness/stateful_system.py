@@ -152,7 +152,7 @@ class System(contextlib.ExitStack):
         host.run(f"""sed -i 's/^bind .*/bind 0.0.0.0/; s/^protected-mode .*/protected-mode no/' /etc/redis/redis.conf
             [ {name} = h1 ] || echo 'replicaof {first} 6379' >>/etc/redis/redis.conf
             printf '%s\\n' 'protected-mode no' 'logfile /var/log/redis/redis-sentinel.log' 'sentinel monitor main {first} 6379 2' >/etc/redis/sentinel.conf
-            mesh-node attach etcd --service-account etcd --port 2379 --port 2380 --protocol tcp --health-listening
+            mesh-node attach etcd --service etcd --service-account etcd --port 2379 --port 2380 --protocol tcp --health-listening
             mesh-node attach redis-server --service redis --service-account redis --port 6379 --protocol tcp --health-listening
             mesh-node attach redis-sentinel --service sentinel --service-account sentinel --port 26379 --protocol tcp --health-listening
             {ATTACH_PATRONI} {f"--exclude-inbound {ADDRESSES['lb']}" if self.is_whole else ""}""")

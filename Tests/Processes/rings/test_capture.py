@@ -10,7 +10,7 @@ import urllib.parse
 import needs
 import pytest
 from capture_lab import CURL, N1, N1_V6, N2, OUTSIDE, OUTSIDE_V6, PROGRAMS, WWW_DATA, Lab, as_unit, is_refused, obstacle, shell
-from capture_scene import ATTACH_WEB, STRICT, TRACES, attach_running_services, dig, load, outside_calls, outside_tries
+from capture_scene import ALLOW_ALL, ATTACH_WEB, STRICT, TRACES, attach_running_services, dig, load, outside_calls, outside_tries
 from mesh import eventually
 
 DENY_SECRET = ("AuthorizationPolicy", "secret", {"action": "DENY", "rules": [{"to": [{"operation": {"paths": ["/secret"]}}]}]})
@@ -482,10 +482,12 @@ def test_calls_wake_socket_activated_services(lab):
         mesh-node attach stock.socket --service-account stock --protocol tcp --now""")
     lab.n2.refuses("mesh-node attach invoice", "attached as invoice.socket")
     # As at boot, only the sockets start.
-    lab.n2.run("systemctl stop invoice.socket stock.socket mesh-workload@{invoice,stock}.socket.service; systemctl start invoice.socket stock.socket")
+    lab.n2.run("systemctl stop invoice.socket stock.socket invoice mesh-workload@{invoice,stock}.socket.service")
+    # attach has had n1 try the port. The count starts anew if systemd unloads the socket.
+    tried = lab.n2.text("systemctl show -P NAccepted stock.socket; systemctl reset-failed; systemctl start invoice.socket stock.socket")
     for service in ("invoice", "stock"):
         lab.n1.await_service(service)
-    assert lab.n2.text("systemctl is-active invoice || true; systemctl show -P NAccepted stock.socket").split() == ["inactive", "0"]
+    assert lab.n2.text("systemctl is-active invoice || true; systemctl show -P NAccepted stock.socket").split() in (["inactive", "0"], ["inactive", tried])
     for _ in range(2):
         assert lab.n1.text(as_unit("web", greeting("invoice", 7100))) == "paid"
         assert lab.n1.json(as_unit("web", greeting("stock", 7101)))["identity"] == "stock"
@@ -524,12 +526,13 @@ def test_containers_are_joined_by_process_id(lab):
     lab.n2.await_service("box")
     lab.n1.refuses(attach, "attached already")
     assert lab.n1.text(f"{query}; {inside} nft delete table ip engine") == lab.api_address
-    with lab.applied(DENY_SECRET):
+    assert "403" in lab.n2.run(as_unit("api", f"{CURL} box:8000"), check=False).stdout, "its port is private"
+    with lab.applied(DENY_SECRET, ALLOW_ALL):
         assert lab.n1.json(f"{CURL} 203.0.113.2:8000") == {"name": "box", "client": "203.0.113.1", "identity": ""}
         assert lab.n2.json(as_unit("api", f"{CURL} box:8000"))["client"] == N2
         assert lab.n1.text(f"{inside} python3 /opt/connect.py {OUTSIDE}:80 {OUTSIDE}:83").split() == ["ok", "ECONNREFUSED"]
         assert "403" in lab.n1.run(f"{CURL} 203.0.113.2:8000/secret", check=False).stdout
-    with lab.applied(STRICT):
+    with lab.applied(STRICT, ALLOW_ALL):
         assert not lab.n1.succeeds(f"{CURL} 203.0.113.2:8000")
         assert lab.n2.json(as_unit("api", f"{CURL} box:8000/via/api:9000"))["identity"] == "box"
     lab.n1.run("systemctl stop attach-box")
@@ -587,6 +590,48 @@ def test_adopt_attaches_what_it_has_planned(lab):
     lab.n2.await_service("old", 2)
     lab.n1.run("mesh-node detach legacy; systemctl stop legacy")
     eventually(lambda: not dig(lab, "+short old"), "detach has ended the name")
+
+
+def test_attach_keeps_closed_ports_private(lab):
+    def status(port):
+        return lab.n1.text(as_unit("web", f"curl -sm 60 -o /dev/null -w '%{{http_code}}' walled:{port}"))
+
+    lab.n2.add_service("walled", 7300)
+    lab.n2.run("nft 'table inet wall { chain in { type filter hook input priority 0; iifname eth0 tcp dport 7300 reject with tcp reset; }; }'")
+    for state in ("start", "stop"):
+        lab.n2.run(f"systemctl {state} walled")
+        said = lab.n2.text("mesh-node attach walled --port 7300 --port tcp=7301")
+        assert "port 7300 is closed to the other nodes" in said and "mesh-node policy allow CALLER... walled" in said, said
+        lab.n2.run("mesh-node attach walled --port 7300 --port tcp=7301; systemctl restart walled")
+        lab.n1.await_service("walled", 2)
+        assert status(7300) == "403" and "walled" in lab.n1.text(as_unit("web", greeting("walled", 7301)))
+        with lab.applied(ALLOW_ALL):
+            assert status(7300) == "200"
+        lab.n2.run("mesh-node detach walled")
+    # An earlier release has stored no label.
+    lab.n2.run("""mesh-node attach walled --port 7300; sed -i "s/ '--label=[^']*'//g" /etc/mesh/workloads/walled.env
+        mesh-node attach walled --port 7300 --now""")
+    eventually(lambda: status(7300) == "200", "a stored attachment stays open")
+    assert "default/walled at port 7300, 7301" in lab.n2.run("mesh-node check", check=False).stdout
+    lab.n2.run("mesh-node detach walled; systemctl stop walled; nft delete table inet wall")
+
+
+def test_two_units_of_one_name_become_one_service_only_on_request(lab):
+    attach = "mesh-node attach twice --port 7400"
+    for host in (lab.n1, lab.n2):
+        host.add_service("twice", 7400)
+    lab.n2.run(f"{attach} --now")
+    lab.n1.await_service("twice")
+    lab.n1.refuses(attach, "has twice on n2 already")
+    assert "--name twice=twice" in lab.n1.text("mesh-node adopt twice --yes")
+    lab.n2.run("systemctl stop twice")
+    eventually(lambda: "twice" in lab.n1.text("mesh-node services absent"), "the name is remembered")
+    lab.n1.refuses(attach, "add --service twice")
+    assert not lab.n1.succeeds("test -e /etc/mesh/workloads/twice.env")
+    lab.n1.run(f"{attach} --service twice")
+    lab.n2.run(attach)
+    for host in (lab.n1, lab.n2):
+        host.run("mesh-node detach twice; systemctl stop twice")
 
 
 def test_mistakes_are_refused_and_change_nothing(lab):

@@ -10,7 +10,7 @@ import namespaces
 import needs
 import pytest
 from capture_lab import CURL, N1, N2, OUTSIDE, PROGRAMS, WWW_DATA, Lab, as_unit, obstacle, shell
-from capture_scene import STRICT, attach_running_services, load, outside_calls, outside_tries
+from capture_scene import ALLOW_ALL, STRICT, attach_running_services, load, outside_calls, outside_tries
 from mesh import eventually
 from paths import RETRY, ROOT
 
@@ -73,7 +73,7 @@ def test_databases_with_their_own_units(lab):
     install(lab, lab.n1, "clients")
     lab.n2.run("""runuser -u postgres -- psql -c "create user shop password 'shop'"; mysql -e "create user shop identified by 'shop'" """)
     deny = ("AuthorizationPolicy", "no-batch", {"action": "DENY", "rules": [{"from": [{"source": {"principals": ["*/sa/batch"]}}]}]})
-    with lab.applied(STRICT, deny):
+    with lab.applied(STRICT, ALLOW_ALL, deny):
         for unit, service, port, client in (
             ("postgresql@15-main", "pg", 5432, "psql -At postgres://shop:shop@pg/postgres -c 'select 6*7'"),
             ("mariadb", "mysql", 3306, "mysql -h mysql -u shop -pshop -Ne 'select 6*7'"),
@@ -180,7 +180,9 @@ def test_podman(lab):
     lab.n2.run(f"""mesh-node attach --container-label app=crate --service-account box --port 8000
         for name in a b; do {run} --name crate-$name --label app=crate {box}; done""")
     lab.n1.await_service("crate", 2)
-    is_in_mesh("crate")
+    assert "403" in lab.n1.run(as_unit("web", f"{CURL} crate:8000"), check=False).stdout, "its port is not published"
+    with lab.applied(ALLOW_ALL):
+        is_in_mesh("crate")
     lab.n2.run("podman kill crate-a")
     lab.n1.await_service("crate", 1)
     lab.n2.run("mesh-node detach --container-label app=crate; podman rm -af")

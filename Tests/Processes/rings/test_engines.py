@@ -141,7 +141,7 @@ def test_a_task_of_nomad_is_one_service_through_its_deployments(site):
     assert caller_at(site.front, "books-api:8000") == "default/sa/probe"
 
 
-def test_an_adopted_container_keeps_private_only_the_ports_that_other_hosts_cannot_reach(site):
+def test_an_attached_container_keeps_private_only_the_ports_that_other_hosts_cannot_reach(site):
     host = site.back
     host.run("docker network create hall")
     bridge, hall = host.text("docker network inspect bridge hall -f '{{(index .IPAM.Config 0).Gateway}}'").split()
@@ -154,7 +154,8 @@ def test_an_adopted_container_keeps_private_only_the_ports_that_other_hosts_cann
     inner_link = "ip link add own type veth; ip address add 198.51.100.1/24 dev own"
     host.run(f"docker {RUN} -d --name doors --cap-add NET_ADMIN {options} base sh -ec '{inner_link}; {listening}; exec sleep infinity'")
     eventually(lambda: "--port 8007" in host.text("mesh-node adopt doors"), "the container listens", 60)
-    host.run("mesh-node adopt doors --yes")
+    said = host.text("mesh-node attach --container doors --port 8001")
+    assert "doors:8005, doors:8006, doors:8007, doors:8010" in said and "policy allow CALLER... doors" in said, said
     expected = {port: "403" if port in (*local, 8007) else "404" for port in range(8001, 8011)}
     # At a start, the engine has not chosen the host's ports yet.
     for step in ("true", "docker restart doors"):

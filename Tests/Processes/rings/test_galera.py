@@ -40,7 +40,7 @@ def test_without_the_mesh_a_transfer_is_readable_and_answers_a_stranger(galera):
 def test_the_members_are_adopted_one_by_one(galera):
     galera.form_cluster()
     for host in galera.hosts:
-        host.run("mesh-node adopt --yes")
+        host.run("mesh-node adopt --name mariadb=mariadb --yes")
         galera.await_members()
     galera.await_workloads()
 

@@ -62,6 +62,8 @@ def test_install_and_join_by_the_advice_of_check(lab):
         host.write(f"/etc/systemd/system/{name}.service", UNIT.format(arguments))
         host.run(f"systemctl start {name}; mesh-node attach {name} --port {arguments[:4]} --now")
     n1.run("mesh-node apply --wait -f -", input=ROUTES)
+    # firewalld closes the port of back.
+    n2.run("mesh-node policy allow front back")
     follow_advice(n1, f"firewalld closes {GATEWAY_PORT}/tcp")
     n2.run("firewall-cmd --permanent --remove-port=15010/udp")
     follow_advice(n2, "firewalld closes 15010/udp in the zone public at its next reload")
@@ -103,6 +105,8 @@ def test_erase_and_install_again(lab):
     n2.run(f"rpm --erase mesh-node; ({TRACES}) | diff /opt/traces -; systemctl is-active back; firewall-cmd --reload")
     left = n2.run("find /usr /etc/systemd -ipath '*mesh*'").stdout
     assert not left, left
-    n2.run("rpm --install /opt/2.rpm; mesh-node attach back --port 9002 --now")
+    n2.run("rpm --install /opt/2.rpm")
+    eventually(lambda: n2.run("mesh-node status", check=False).returncode == 0, "the node answers", 120)
+    n2.run("mesh-node attach back --service back --port 9002 --now")
     assert show(n2, "UnitFileState") == "enabled"
     eventually(lambda: answers(n1.address), "it is the same node again", 120)

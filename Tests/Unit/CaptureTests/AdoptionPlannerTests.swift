@@ -139,8 +139,19 @@ extension AdoptionPlan {
     let plan = try adopt(
       unit("db@a.service", "0.0.0.0:1"), unit("db@b.service", "0.0.0.0:2"), unit("web.service", "0.0.0.0:3"),
       unit("api.service", "0.0.0.0:4"),
-      change: { $0.workloads = [.init(app: "web", node: "h2"), .init(app: "api", node: "h1")] })
+      change: {
+        $0.nameHolders = [.init("web", in: "default", on: "h2"), .init("api", in: "default", on: "h1", isServer: false)]
+      })
     #expect(plan.steps.map(\.service) == ["api", "db-a", "db-b", "web-2"] && plan.warns("with api of h1"))
+  }
+
+  @Test(arguments: ["h1", nil]) func `the name of another service is taken only on request`(node: String?) throws {
+    let db = try unit("db.service", "0.0.0.0:5000")
+    let taken: (inout HostSurvey) -> Void = { $0.nameHolders = [.init("db", in: "default", on: node)] }
+    let plan = try adopt(db, change: taken)
+    #expect(plan.steps.isEmpty && plan.skipped.map { $0.reason.contains("--name db=db") } == [true])
+    #expect(try adopt(db, wish: { $0.names = ["db": "db"] }, change: taken).steps.map(\.service) == ["db"])
+    #expect(try adopt(db, change: { $0.nameHolders = [.init("db", in: "shop", on: node)] }).steps.map(\.service) == ["db"])
   }
 
   @Test func `a container keeps the name by which its neighbours call it`() throws {
@@ -149,9 +160,7 @@ extension AdoptionPlan {
       unit("images", "[::]:80", "127.0.0.11:40001") { $0.publishedPorts = [80, 40001] })
     #expect(
       plan.commands
-        == ["--container shop_db_1 as db --port 5432 --protocol tcp", "--container images as images --port 80"].map {
-          "\($0) --label private.mesh-node.io/unpublished=host"
-        })
+        == ["--container shop_db_1 as db --port 5432 --protocol tcp", "--container images as images --port 80"])
     #expect(plan.warns("5432 is not published") && !plan.warns("80 is not published"))
     #expect(plan.warns("port 40001 is on loopback") && plan.warns("port 80 counts as open to other hosts"))
   }
@@ -165,11 +174,11 @@ extension AdoptionPlan {
     )
     #expect(
       try adopt(first, second, db, other).steps.map(\.arguments)
-        == ["blog", "shop"].map { ["attach", "--compose", $0] + PortExposure.argumentsForContainers })
+        == ["blog", "shop"].map { ["attach", "--compose", $0] })
     let part = try adopt(first, db, other, wish: { $0.except = ["shop-db-1", "blog"] })
     #expect(
-      part.steps.map(\.arguments) == [["attach", "--compose", "shop", "--except", "db"] + PortExposure.argumentsForContainers])
-    let twice = try adopt(first, db, change: { $0.otherNodes = ["shop": ["h1"]] })
+      part.steps.map(\.arguments) == [["attach", "--compose", "shop", "--except", "db"]])
+    let twice = try adopt(first, db, change: { $0.nameHolders = [.init("db", in: "shop", on: "h1")] })
     #expect(twice.steps.isEmpty && twice.skipped.allSatisfy { $0.reason.contains("--join") })
   }
 

@@ -16,6 +16,16 @@ import Testing
     #expect(labels.compactMap(PrivatePortLabel.problem).isEmpty)
   }
 
+  @Test func `the label for other ports covers those without one of their own, and admits replicas`() {
+    let labels = [
+      "private.mesh-node.io/80": "containers", "mesh-node.io/open-port-90": "true", PrivatePortLabel.othersKey: "host",
+    ]
+    let found = PrivatePortLabel.all(in: labels)
+    #expect(found.map(\.ports) == [80...80, 1...79, 81...89, 91...UInt16.max])
+    #expect(found.map(\.admitsReplicas) == [false, true, true, true])
+    #expect(labels.keys.allSatisfy { PrivatePortLabel.isAboutPorts($0) } && labels.compactMap(PrivatePortLabel.problem).isEmpty)
+  }
+
   @Test(arguments: [("8l", "host"), ("80-90", "host"), ("70000", "host"), ("80", "hosts"), ("unpublished", "")])
   func `a mistyped label is a problem`(name: String, value: String) {
     #expect(PrivatePortLabel.problem(key: PrivatePortLabel.prefix + name, value: value) != nil)

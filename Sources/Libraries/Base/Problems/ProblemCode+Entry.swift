@@ -259,7 +259,7 @@ extension Problem.Code {
           + "protects the attached workloads that the message names.",
         advice:
           "Attach the unit or container again, which captures all of its ports. If `run` starts the workload, add a "
-          + "`--port` for that port.",
+          + "`--port` for that port. At the level info, name the workload's callers with `policy allow`.",
         remedy: "attach it again, which captures all of its ports; with run, add a --port")
     case .replacedProcess:
       Entry(

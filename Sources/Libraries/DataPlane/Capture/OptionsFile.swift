@@ -69,8 +69,11 @@ public struct OptionsFile: Sendable {
   public var workload: String? { arguments(in: "WITHDRAW_OPTIONS").last }
 
   public var privatePortLabels: [String] {
-    values(of: "label").filter { $0.hasPrefix(PrivatePortLabel.prefix) }.map(String.init)
+    values(of: "label").filter { PrivatePortLabel.isAboutPorts($0) }.map(String.init)
   }
+
+  /// The arguments of the unit's `mesh-node run`.
+  public var runArguments: [String] { arguments(in: "RUN_OPTIONS") }
 
   public var controlGroups: [ControlGroup] { values(of: "cgroup").compactMap { try? ControlGroup(String($0)) } }
 }

@@ -36,6 +36,15 @@ import Testing
     #expect(snapshot.localWorkloads[0].access.requests.dryRun.map(\.name) == ["tried"])
   }
 
+  @Test func `only the ports that were not tried admit replicas, and an ALLOW policy ends the privacy`() throws {
+    let labels = ["app": "db", "private.mesh-node.io/9091": "host", PrivatePortLabel.othersKey: "host"]
+    let db = try Fixture.workload("db", labels: labels)
+    let rules = try Fixture.compile("", [db]).0.localWorkloads[0].access.connections.deny?.rules ?? []
+    let exempt: [[ValueMatch]] = rules.map { $0.sources.joined().filter { $0.attribute == .serviceAccount }.flatMap(\.none) }
+    #expect(exempt == [[], [.exact(Array("default/db".utf8))]])
+    #expect(names(try Fixture.compile(Self.policy("all", "rules: [{}]"), [db]).0.localWorkloads[0].access) == ["all"])
+  }
+
   @Test func `what is only tried is compiled apart, for connections as they are judged`() throws {
     let tried = "istio.io/dry-run: 'true'"
     let get = "rules: [{to: [{operation: {methods: [GET]}}]}]"

@@ -1,12 +1,13 @@
 import Primitives
 import SnapshotModel
 
-/// Denies mesh traffic to ports that the `adopt` command found unreachable from other hosts, unless a policy allows it.
+/// Denies mesh traffic to ports that `attach` found unreachable from other hosts, unless a policy allows it.
 ///
-/// Three kinds of caller are exempt:
+/// These callers are exempt:
 /// - Callers without a mesh identity, because they have already passed the host's firewall.
-/// - Programs on the same host and containers on a shared network, because they could reach the ports before the adoption.
+/// - Programs on the same host and containers on a shared network, because they could reach the ports before.
 /// - Callers from the root namespace, such as the default gateway, because a gateway calls only what an operator has routed.
+/// - The workload's replicas, at the ports that `attach` could not try.
 struct PrivatePorts {
   private let rules: [AuthorizationRule]
 
@@ -14,15 +15,20 @@ struct PrivatePorts {
   init?(of record: WorkloadRecord, among neighbours: [WorkloadRecord], rootNamespace: String) {
     let labels = PrivatePortLabel.all(in: record.labels) + record.privatePortsOfContainer
     guard !labels.isEmpty else { return nil }
-    rules = [false, true].enumerated().compactMap { number, admitsContainers in
-      let ports = labels.filter { $0.admitsContainers == admitsContainers }.map { ValueMatch.ports($0.ports) }
+    let kinds: [(containers: Bool, replicas: Bool)] = [(false, false), (true, false), (false, true), (true, true)]
+    rules = kinds.enumerated().compactMap { number, admits in
+      let ports = labels.filter { ($0.admitsContainers, $0.admitsReplicas) == admits }.map { ValueMatch.ports($0.ports) }
       guard !ports.isEmpty else { return nil }
-      let admitted = neighbours.filter { admitsContainers || $0.sharesNetwork(with: record) }.map(\.address)
-      let source = [
+      let admitted = neighbours.filter { admits.containers || $0.sharesNetwork(with: record) }.map(\.address) + [record.address]
+      var source = [
         AttributeTest(.namespace, any: [.present], none: [.exact(Array(rootNamespace.utf8))]),
         AttributeTest(
           .sourceAddress, any: [], none: Set(admitted).sorted().compactMap { AddressBlock($0).map(ValueMatch.block) }),
       ]
+      if admits.replicas {
+        source.append(
+          AttributeTest(.serviceAccount, any: [], none: [.exact(Array("\(record.namespace)/\(record.serviceAccount)".utf8))]))
+      }
       return AuthorizationRule(
         sources: [source], operations: [[AttributeTest(.destinationPort, any: ports)]], conditions: [],
         origin: .init(namespace: record.namespace, policy: "private-until-allowed", rule: number))

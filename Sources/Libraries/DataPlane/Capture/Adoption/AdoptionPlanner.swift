@@ -33,11 +33,16 @@ public struct AdoptionPlanner {
     let projects = ProjectAdoption(survey: survey, wishes: wishes)
     let projectMembers = chosen.filter(projects.isAttachedWithProject)
     chosen.removeAll(where: projects.isAttachedWithProject)
-    var takenNames = Set(survey.workloads.filter { $0.node == survey.node }.map(\.app)).union(wishes.names.values)
-    let steps = chosen.map { program in
+    var takenNames = Set(survey.workloads.filter { $0.node == survey.node }.map(\.name)).union(wishes.names.values)
+    var steps: [AdoptionPlan.Step] = []
+    for program in chosen {
       let name = name(of: program, among: chosen, taken: takenNames)
       takenNames.insert(name.text)
-      return step(for: program, as: name.text, warnings: name.warnings)
+      if let reason = reasonToSkip(program, named: name.text) {
+        plan.skipped.append(.init(program: program.id, reason: reason))
+      } else {
+        steps.append(step(for: program, as: name.text, warnings: name.warnings))
+      }
     }
     plan.steps = steps.sorted { (Self.rank($0), $0.program) < (Self.rank($1), $1.program) }
     projects.add(projectMembers, to: &plan)
@@ -120,6 +125,15 @@ public struct AdoptionPlanner {
     if software.isDataStore { return "listens on loopback only, where no call passes the mesh" }
     let mayCall = program.isLocal || software.runsJobs || !program.listeners.isEmpty
     return mayCall ? nil : "has no port and no connection; if it makes calls: mesh-node adopt \(program.attachName)"
+  }
+
+  /// The plan's commands have `--service`, which `attach` takes for the operator's word. So the planner applies its rule itself.
+  private func reasonToSkip(_ program: Program, named name: String) -> String? {
+    guard !wishes.names.keys.contains(where: program.isCalled),
+      let rivals = survey.nameHolders.rivals(of: name, in: survey.namespace)
+    else { return nil }
+    return "the namespace \(survey.namespace) has \(rivals) already; if this is a replica of that service, add "
+      + "--name \(program.attachName)=\(name); to keep them apart, add --name \(program.attachName)=NAME"
   }
 
   /// The unit that is attached instead of this one, if any. A service and the socket or timer that starts it are one workload.
@@ -220,7 +234,7 @@ public struct AdoptionPlanner {
       number += 1
       name = "\(base)-\(number)"
     }
-    let otherNodes = Set(survey.workloads.filter { $0.app == name && $0.node != survey.node }.map(\.node)).sorted()
+    let otherNodes = Set(survey.workloads.filter { $0.name == name && $0.node != survey.node }.compactMap(\.node)).sorted()
     if !otherNodes.isEmpty {
       let shares = offered.isEmpty ? "its identity" : "its identity, and the calls to that name"
       warnings.append(
@@ -230,7 +244,7 @@ public struct AdoptionPlanner {
   }
 
   private func isFree(_ name: String) -> Bool {
-    lookUp(name).isEmpty && !wishes.names.values.contains(name) && !survey.workloads.contains { $0.app == name }
+    lookUp(name).isEmpty && !wishes.names.values.contains(name) && !survey.workloads.contains { $0.name == name }
       && !survey.programs.contains { $0.defaultName == name }
   }
 
@@ -262,33 +276,18 @@ public struct AdoptionPlanner {
       arguments += roles.arguments
       warnings.append(roles.warning)
     }
-    let exposures = program.kind == .container ? [] : exposures(of: program, at: found.address)
-    arguments += program.kind == .container ? PortExposure.argumentsForContainers : exposures.flatMap { $1.arguments(for: $0) }
-    // Give each warning about exposure once, with all the ports that it concerns.
-    let remarks = exposures.flatMap { port, exposure in exposure.warnings.map { ($0, ["\(port)"]) } }
-    let portsByWarning: [String: [String]] = Dictionary(remarks, uniquingKeysWith: +)
-    warnings += portsByWarning.map { "port \($0.value.joined(separator: ", ")) \($0.key)" }.sorted()
+    if program.kind != .container {
+      let places: [SocketAddress] = PortFindings.places(
+        of: program.listeners, declared: found.offered, at: found.address ?? survey.nodeAddress, nodeAddress: survey.nodeAddress
+      )
+      warnings += PortFindings(of: places, probe: probe).notes
+    }
     arguments += wishes.options + (program.kind == .container ? [] : ["--now"])
     let probed = program.kind == .service && !software.isProxy ? ports.filter { $0.protocol == "auto" } : []
     return AdoptionPlan.Step(
       kind: program.kind, program: program.id, service: name, ports: ports, arguments: arguments,
       warnings: warnings,
       possibleHTTPPorts: probed.map { .ip(found.address ?? survey.nodeAddress, port: $0.number) })
-  }
-
-  /// The current exposure of every port that the mesh would make reachable, declared or not.
-  private func exposures(of program: Program, at own: IPAddress?) -> [(UInt16, PortExposure)] {
-    var found: [(UInt16, PortExposure)] = []
-    for address in [survey.nodeAddress, own].compactMap(\.self) {
-      let open = program.listeners.filter { $0.ip?.isLoopback == false && $0.ip?.accepts(at: address) == true }
-      let ports = Set(open.compactMap(\.port)).subtracting(found.map(\.0)).sorted()
-      found += zip(ports, probe(ports.map { .ip(address, port: $0) }))
-    }
-    // Each closed port takes a label of the workload, so only the first `labelsMax` of them can be marked as closed.
-    for index in found.indices.filter({ found[$0].1.isClosedToAllNodes }).dropFirst(PortExposure.labelsMax) {
-      found[index].1.isClosedToAllNodes = false
-    }
-    return found
   }
 
   private func restartWarnings(_ program: Program) -> [String] {

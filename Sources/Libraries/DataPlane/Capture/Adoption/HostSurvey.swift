@@ -59,17 +59,6 @@ public struct HostSurvey: Sendable {
     }
   }
 
-  /// A workload of the namespace into which programs are adopted.
-  public struct Workload: Sendable {
-    public let app: String
-    public let node: String
-
-    public init(app: String, node: String) {
-      self.app = app
-      self.node = node
-    }
-  }
-
   public let hostname: String
   public let node: String
   public let nodeAddress: IPAddress
@@ -81,9 +70,9 @@ public struct HostSurvey: Sendable {
   public var floatingAddresses: Set<IPAddress> = []
   /// The ports that the kernel chooses from for a program that names none.
   public var ephemeralPorts: ClosedRange<UInt16> = 32_768...60_999
-  public var workloads: [Workload] = []
-  /// By namespace, the other nodes that have workloads in it.
-  public var otherNodes: [String: Set<String>] = [:]
+  /// The namespace into which programs are adopted.
+  public var namespace: String = "default"
+  public var nameHolders: [NameHolder] = []
   /// STRICT PeerAuthentications and AuthorizationPolicies that are in force, as `kind/name`.
   public var guards: [String] = []
   /// The parts of the host that the survey could not inspect.
@@ -94,6 +83,9 @@ public struct HostSurvey: Sendable {
     self.node = node
     self.nodeAddress = nodeAddress
   }
+
+  /// The workloads of `namespace`.
+  var workloads: [NameHolder] { nameHolders.filter { $0.namespace == namespace && $0.node != nil } }
 
   func isOwn(_ address: IPAddress) -> Bool { address.isLoopback || address == nodeAddress || ownAddresses.contains(address) }
 }

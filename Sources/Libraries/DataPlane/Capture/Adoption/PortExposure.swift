@@ -1,45 +1,44 @@
-import Primitives
-
-/// Who can reach a host port before adoption. Mesh calls arrive on the mesh port, and so bypass the firewall.
+/// Who can reach a port of this host without the mesh.
 public struct PortExposure: Sendable {
-  /// The most ports recorded in labels: half of a workload's label limit. Further ports are only reported.
-  static let labelsMax: Int = 32
-  static let argumentsForContainers: [String] = ["--label", "\(PrivatePortLabel.unpublishedKey)=host"]
+  enum Verdict { case open, closed, unknown }
 
-  /// Whether every other node failed to connect to the port, or it is on a bridge of this host.
-  public var isClosedToAllNodes: Bool = false
-  public var isOpenToAllNodes: Bool = false
+  /// Whether the port is on loopback or on a container engine's bridge, which no other host reaches.
+  public var isLocal: Bool = false
+  public var isOpenToSomeNode: Bool = false
+  public var isTriedByAllNodes: Bool = false
   public var closedToNodes: [String] = []
   public var closedToContainers: [String] = []
   public var isOpenToContainers: Bool = false
 
   public init() {}
 
-  func arguments(for port: UInt16) -> [String] {
-    guard isClosedToAllNodes else { return [] }
-    return ["--label", "\(PrivatePortLabel.prefix)\(port)=\(isOpenToContainers ? "containers" : "host")"]
+  var verdict: Verdict {
+    if isOpenToSomeNode { return .open }
+    return isLocal || !closedToNodes.isEmpty ? .closed : .unknown
   }
 
-  /// Each warning completes a sentence that begins like "port 80".
-  var warnings: [String] {
-    var warnings: [String] = []
-    if isClosedToAllNodes {
-      let others = isOpenToContainers ? "" : " and to containers"
-      warnings.append("is closed to the other nodes\(others), and stays so until an ALLOW policy applies")
-    } else if !isOpenToAllNodes, closedToNodes.isEmpty {
-      warnings.append("could not be tried from all other nodes; the mesh leads all workloads there, past any firewall")
-    }
-    let gaining: [String] =
-      if !isClosedToAllNodes {
-        closedToNodes + closedToContainers
-      } else if isOpenToContainers {
-        closedToContainers
-      } else {
-        []
+  /// Without a container to try it, a port counts as closed to containers if it is known to be closed to other hosts.
+  var admitsContainers: Bool { isOpenToContainers || (verdict != .closed && closedToContainers.isEmpty) }
+
+  /// Each note completes a sentence that begins like "port 80".
+  var notes: [String] {
+    var notes: [String] = []
+    var gaining: [String] = admitsContainers ? closedToContainers : []
+    switch verdict {
+    case .closed:
+      let others = admitsContainers ? "" : " and to containers"
+      notes.append("is closed to the other nodes\(others), and stays so until an ALLOW policy applies")
+    case .unknown:
+      notes.append("could not be tried from another node, so it is private until an ALLOW policy applies")
+    case .open:
+      gaining = closedToNodes + closedToContainers
+      if !isTriedByAllNodes {
+        notes.append("could not be tried from all other nodes; the mesh leads all workloads there, past any firewall")
       }
-    if !gaining.isEmpty {
-      warnings.append("is closed to \(AdoptionPlanner.list(gaining)) today; the mesh leads their workloads past the firewall")
     }
-    return warnings
+    if !gaining.isEmpty {
+      notes.append("is closed to \(AdoptionPlanner.list(gaining)) today; the mesh leads their workloads past the firewall")
+    }
+    return notes
   }
 }

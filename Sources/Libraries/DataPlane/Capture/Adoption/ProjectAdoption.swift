@@ -25,10 +25,10 @@ struct ProjectAdoption {
 
   private func reasonToSkip(_ project: String, _ members: [Program]) -> String? {
     if members.contains(where: \.isAttached) { return "a part of its project \(project) is attached already" }
-    guard !wishes.options.contains("--namespace"), let others = survey.otherNodes[ServiceName.made(of: project)] else {
-      return nil
-    }
-    return "the namespace of its project has workloads on \(others.sorted().joined(separator: ", ")); "
+    let namespace: String = wishes.options.contains("--namespace") ? survey.namespace : ServiceName.made(of: project)
+    let names = Set(members.compactMap(\.alias).map { ServiceName.made(of: $0) })
+    guard let rivals = survey.nameHolders.rivals(ofProjectWith: names, in: namespace) else { return nil }
+    return "the namespace \(namespace) has \(rivals) already; "
       + "run mesh-node attach --compose \(project) with --join to share their services, or with --namespace NAME"
   }
 
@@ -47,8 +47,8 @@ struct ProjectAdoption {
     }
     return AdoptionPlan.Step(
       kind: .project, program: project, service: services.sorted().joined(separator: ", "), ports: [],
-      arguments: ["attach", "--compose", project] + left.flatMap { ["--except", $0] } + PortExposure.argumentsForContainers
-        + wishes.options, warnings: warnings,
+      arguments: ["attach", "--compose", project] + left.flatMap { ["--except", $0] } + wishes.options,
+      warnings: warnings,
       possibleHTTPPorts: [])
   }
 }

@@ -13,6 +13,7 @@ package actor CaptureWatch: NodeComponent {
   /// An address reserved for documentation (RFC 5737), which therefore looks like a client on another host.
   private static let client: IPAddress = .v4(0xCB00_71FE)
   private static let namesMax: Int = 4
+  private static let portsMax: Int = 16
 
   private let rules: HostCapture
   private let workloads: LocalWorkloads
@@ -61,29 +62,67 @@ package actor CaptureWatch: NodeComponent {
     var redirect = Problem(
       .captureBlocked, RedirectProbe.finding(about: blocked, in: "this host"), remedy: RedirectProbe.remedy(for: blocked))
     redirect.probed = true
+    let served: ServedSnapshot? = await snapshots.serving
+    let open: [WorkloadRegistration] = served.map { Self.unrestricted(captured, in: $0) } ?? []
+    let notes: [Problem] = served?.hasDefaultDeny == true ? Self.openNamespaces(of: open) : Self.openedPorts(of: open)
     return (blocked.isEmpty ? [] : [redirect]) + Self.hiddenClients(of: captured) + Self.openPorts(of: captured) + openSockets
-      + (await snapshots.serving.map { Self.openNamespaces(of: captured, in: $0) } ?? [])
+      + notes
   }
 
-  /// Reports workloads that are unexpectedly open to all callers: alongside a default deny, or on unpublished ports.
-  private static func openNamespaces(of captured: [WorkloadRegistration], in served: ServedSnapshot) -> [Problem] {
+  /// The callable workloads to which no ALLOW policy applies.
+  private static func unrestricted(_ captured: [WorkloadRegistration], in served: ServedSnapshot) -> [WorkloadRegistration] {
     let callable = captured.filter { !$0.ports.isEmpty || ($0.otherPortKind ?? .guarded) != .guarded }
     let servers = Dictionary(callable.map { ("\($0.key)", $0) }) { first, _ in first }
-    let open = served.snapshot.localWorkloads.compactMap { local -> WorkloadFacts? in
+    return served.snapshot.localWorkloads.compactMap { local -> WorkloadRegistration? in
       let facts = served.snapshot.workloads[local.workload]
-      guard local.access.requests.allow == nil, local.accessByService.values.allSatisfy(\.requests.allowAtServices.isEmpty),
-        let server = servers["\(facts.namespace)/\(facts.name)"]
+      guard local.access.requests.allow == nil, local.accessByService.values.allSatisfy(\.requests.allowAtServices.isEmpty)
       else { return nil }
-      let published = Set(PublishedPorts.all(in: facts.labels).map(\.container))
-      let offersUnpublished =
-        server.network?.container?.privatePorts == [] && !published.isSuperset(of: server.ports.map(\.port))
-      return served.hasDefaultDeny || offersUnpublished ? facts : nil
+      return servers["\(facts.namespace)/\(facts.name)"]
     }
-    return Dictionary(grouping: open, by: \.namespace).sorted { $0.key < $1.key }.map { namespace, workloads in
+  }
+
+  /// Reports the ports of attachments that are neither private nor known to have been open before.
+  private static func openedPorts(of open: [WorkloadRegistration]) -> [Problem] {
+    let ofHost = open.contains { $0.hostCapture != nil } ? ListenerTable.ofThisHost.entries() ?? [] : []
+    return Dictionary(grouping: open) { "\($0.namespace)/\($0.service)" }.sorted { $0.key < $1.key }.compactMap {
+      name, replicas in
+      let ports: [String] = Set(replicas.flatMap { openedPorts(of: $0, besides: ofHost) }).sorted().map { "\($0)" }
+      guard let first = replicas.first, !ports.isEmpty else { return nil }
+      return Problem(
+        .openPort,
+        "all workloads of the mesh can call \(name) at port \(ports.listed(atMost: portsMax)), "
+          + "past firewalls and container networks",
+        severity: .info, remedy: "name all its callers: mesh-node policy allow CALLER... \(first.service) -n \(first.namespace)"
+      )
+    }
+  }
+
+  private static func openedPorts(of workload: WorkloadRegistration, besides ofHost: [ListenerTable.Entry]) -> Set<UInt16> {
+    let labels = Dictionary(workload.labels.map { ($0.key, $0.value) }) { first, _ in first }
+    func ports(with listeners: @autoclosure () -> [ListenerTable.Entry]) -> Set<UInt16> {
+      let undeclared = (workload.otherPortKind ?? .guarded) == .guarded ? [] : listeners().filter { !$0.address.isLoopback }
+      return Set(workload.ports.map(\.port) + undeclared.map(\.port))
+    }
+    if let network = workload.network, let container = network.container {
+      guard container.privatePorts.isEmpty else { return [] }
+      return ports(with: network.listeners?.entries() ?? []).subtracting(PublishedPorts.all(in: labels).map(\.container))
+    }
+    // `run` offers only the ports that it was told to.
+    guard let capture = workload.hostCapture, capture.selector.controlGroup.flatMap(AttachedUnit.owning) != nil else {
+      return []
+    }
+    let closed: [PrivatePortLabel] = PrivatePortLabel.all(in: labels)
+    return ports(with: ofHost.filter(capture.owns)).subtracting(PrivatePortLabel.openPorts(in: labels))
+      .filter { port in !closed.contains { $0.ports.contains(port) } }
+  }
+
+  /// Reports workloads that are open to all callers although other namespaces have a default deny.
+  private static func openNamespaces(of open: [WorkloadRegistration]) -> [Problem] {
+    Dictionary(grouping: open, by: \.namespace.string).sorted { $0.key < $1.key }.map { namespace, workloads in
       Problem(
         .openPort,
-        "namespace \(namespace) has no default deny, so all workloads of the mesh can call \(list(workloads.map(\.name))), "
-          + "past firewalls and container networks",
+        "namespace \(namespace) has no default deny, so all workloads of the mesh can call "
+          + "\(list(workloads.map(\.name.string))), past firewalls and container networks",
         severity: .info, remedy: "apply an AuthorizationPolicy with an empty spec there, or in the root namespace")
     }
   }

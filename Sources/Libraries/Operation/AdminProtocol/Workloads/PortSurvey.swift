@@ -1,4 +1,4 @@
-/// Which other nodes can connect to a port of this host. `adopt` asks that.
+/// Which other nodes can connect to a port of this host. `attach` asks that.
 public struct PortSurvey: Codable, Sendable {
   /// Each node tries all of them at once.
   public static let portsMax: Int = 16

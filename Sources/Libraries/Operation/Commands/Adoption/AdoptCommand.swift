@@ -40,7 +40,7 @@ extension Command {
       namespace: arguments.namespace)
     let survey = try surveyor.survey()
     var planner = AdoptionPlanner(survey, wishes, lookUp: IPAddress.siteAddresses)
-    planner.probe = PortProbe(client: surveyor.client, survey: survey).exposures
+    planner.probe = try PortProbe(client: surveyor.client, nodeAddress: survey.nodeAddress, programs: survey.programs).exposures
     var plan = try planner.plan()
     if format == .table { for line in plan.lines(isRun: arguments.flag("yes")) { Terminal.line(line) } }
     defer { if format != .table { try? show(plan, as: format) { _ in [] } } }
@@ -88,7 +88,7 @@ extension AdoptionPlan.Step {
     guard kind == .container || kind == .project else {
       let attacher = try UnitAttacher(arguments[1], Arguments(Array(arguments.dropFirst()), for: .attach))
       let probes = possibleHTTPPorts.map(HTTPProbe.init).filter(\.getsResponse)
-      try attacher.attach()
+      try await attacher.attach()
       // A socket-activated service may not have been started yet.
       if kind == .socket, !attacher.isActive { return }
       return try await attacher.restart(within: timeout, probes: probes)

@@ -64,12 +64,8 @@ struct HostSurveyor {
   private func addMesh(to survey: inout HostSurvey) throws {
     let members = try client.call(AdminAPI.members)
     survey.meshAddresses = Set(members.flatMap { [$0.address, $0.secondAddress ?? ""] }.compactMap { IPAddress($0) })
-    let workloads = try client.call(AdminAPI.workloads)
-    for workload in workloads where workload.node != client.node {
-      survey.otherNodes[workload.namespace, default: []].insert(workload.node)
-    }
-    survey.workloads = workloads.filter { $0.namespace == namespace }
-      .map { HostSurvey.Workload(app: $0.service ?? $0.serviceAccount, node: $0.node) }
+    survey.namespace = namespace
+    survey.nameHolders = try client.nameHolders()
     survey.guards = try client.guards().filter { [namespace, "istio-system"].contains($0.namespace) }
       .map { "\($0.kind.lowercased())/\($0.name)" }
   }
@@ -130,6 +126,11 @@ struct HostSurveyor {
   }
 
   // MARK: Containers
+
+  /// The running containers of the engines that answer. A stopped engine stays stopped.
+  var runningContainers: [HostSurvey.Program] {
+    [ContainerEngine.docker, .podman].filter { !$0.isStopped }.flatMap { (try? containers(of: $0)) ?? [] }
+  }
 
   /// One program for each running container of the engine, with its sockets, or with the reason why it cannot be attached.
   private func containers(of engine: ContainerEngine) throws -> [Program] {

@@ -8,20 +8,30 @@ import Primitives
 struct PortProbe {
   private static let timeout: Duration = .milliseconds(300)
 
-  let client: AdminClient
-  let survey: HostSurvey
+  private let client: AdminClient
+  private let nodeAddress: IPAddress
+  private let programs: [HostSurvey.Program]
+  private let otherNodeCount: Int
+
+  /// - Parameter programs: the containers among them try the ports too.
+  init(client: AdminClient, nodeAddress: IPAddress, programs: [HostSurvey.Program]) throws {
+    self.client = client
+    self.nodeAddress = nodeAddress
+    self.programs = programs
+    otherNodeCount = try client.call(AdminAPI.members).count { $0.state != "left" } - 1
+  }
 
   /// The container's ports that are published for other hosts. A floating address counts though the host may lack it now.
   /// Nil if all its ports count as reachable, since it is on a network that extends beyond this host.
   static func reachablePorts(of container: EngineContainer, nodeAddress: IPAddress) -> Set<UInt16>? {
-    guard !bypassesHost(container) else { return nil }
+    guard !bypassesHost(container.network) else { return nil }
     let onBridges = bridgeAddresses()
     return container.publishedPorts { $0 != nodeAddress && ($0.isLoopback || onBridges.contains($0)) }
   }
 
   /// Whether one of the container's links does not end at this host, as on a macvlan, ipvlan or overlay network.
-  private static func bypassesHost(_ container: EngineContainer) -> Bool {
-    guard let ofContainer = try? container.network?.inside({ try? RouteSocket().interfaces() }),
+  static func bypassesHost(_ network: NetworkNamespace?) -> Bool {
+    guard let ofContainer = try? network?.inside({ try? RouteSocket().interfaces() }),
       let ofHost = try? RouteSocket().interfaces()
     else { return false }
     return ofContainer.contains { end in
@@ -41,21 +51,25 @@ struct PortProbe {
     }
   }
 
-  /// Finds which other nodes and containers can connect to each port.
-  ///
-  /// - Parameter places: the ports to try, which must all have the same IP address.
+  /// Finds which other nodes and containers can connect to each place. Other nodes can try only the node's address.
   func exposures(of places: [SocketAddress]) -> [PortExposure] {
-    guard let address = places.first?.ip else { return [] }
-    let isOnBridge = address != survey.nodeAddress && Self.bridgeAddresses().contains(address)
-    let otherNodeCount = ((try? client.call(AdminAPI.members))?.count { $0.state != "left" } ?? 0) - 1
-    let answers = address == survey.nodeAddress ? askNodes(places.compactMap(\.port)) : []
-    return places.map { place in
-      var exposure = tryFromContainers(place)
-      let answer = answers.first { $0.port == place.port }
-      exposure.closedToNodes = answer?.closedTo ?? []
-      exposure.isClosedToAllNodes = isOnBridge || answer?.closedTo.count == otherNodeCount
-      if isOnBridge { exposure.isOpenToContainers = true }
-      exposure.isOpenToAllNodes = answer?.reachedFrom.count == otherNodeCount
+    let standIns: [StandIn?] = places.map { $0.ip == nodeAddress ? try? StandIn(at: $0) : nil }
+    defer { withExtendedLifetime(standIns) {} }
+    let tried: [SocketAddress] = zip(places, standIns).map { $1?.address ?? $0 }
+    let answers: [PortSurvey] = askNodes(tried.filter { $0.ip == nodeAddress }.compactMap(\.port).filter { $0 != 0 })
+    let onBridges: [IPAddress] = Self.bridgeAddresses()
+    return tried.map { place in
+      var exposure = place.ip?.isLoopback == true ? PortExposure() : tryFromContainers(place)
+      guard place.ip == nodeAddress else {
+        let isOnBridge: Bool = place.ip.map(onBridges.contains) == true
+        exposure.isLocal = isOnBridge || place.ip?.isLoopback == true
+        if isOnBridge { exposure.isOpenToContainers = true }
+        return exposure
+      }
+      guard let answer = answers.first(where: { $0.port == place.port }) else { return exposure }
+      exposure.closedToNodes = answer.closedTo
+      exposure.isOpenToSomeNode = !answer.reachedFrom.isEmpty
+      exposure.isTriedByAllNodes = answer.closedTo.count + answer.reachedFrom.count >= otherNodeCount
       return exposure
     }
   }
@@ -63,12 +77,12 @@ struct PortProbe {
   private func askNodes(_ ports: [UInt16]) -> [PortSurvey] {
     stride(from: 0, to: ports.count, by: PortSurvey.portsMax).flatMap { start in
       let list = ports[start...].prefix(PortSurvey.portsMax).map { "\($0)" }.joined(separator: ",")
-      return (try? client.call(AdminAPI.portSurvey, query: "ports=\(list)")) ?? []
+      return (try? client.call(AdminAPI.portSurvey, query: "ports=\(list)", timeout: .seconds(30))) ?? []
     }
   }
 
   private func tryFromContainers(_ place: SocketAddress) -> PortExposure {
-    let attempts = survey.programs.compactMap { program -> (name: String, attempt: ConnectionAttempt)? in
+    let attempts = programs.compactMap { program -> (name: String, attempt: ConnectionAttempt)? in
       // The socket mark keeps an attached container's rules from redirecting the probe.
       let attempt = try? program.process.flatMap(NetworkNamespace.init(ofProcess:))?.inside {
         ConnectionAttempt(place, mark: PrivateNetwork.mark)
@@ -80,5 +94,18 @@ struct PortProbe {
     exposure.closedToContainers = attempts.filter { $0.attempt.finish(by: deadline) != nil }.map(\.name).sorted()
     exposure.isOpenToContainers = exposure.closedToContainers.count < attempts.count
     return exposure
+  }
+}
+
+/// A port without a listener refuses as a firewall does. So this listens there during a probe, unless another socket does.
+private final class StandIn {
+  /// Has the port that the kernel chose, if port 0 was asked for.
+  let address: SocketAddress
+  private let listener: Listener
+
+  init(at place: SocketAddress) throws {
+    let opened = try Listener(on: place)
+    address = opened.address
+    listener = opened
   }
 }

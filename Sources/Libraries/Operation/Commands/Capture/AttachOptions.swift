@@ -16,6 +16,7 @@ struct AttachOptions {
   let request: WorkloadRequest
   /// Where the node connects to the application.
   let address: IPAddress
+  let nodeAddress: IPAddress
 
   /// - Parameter defaults: options in the form `--name=value`. Each applies unless `arguments` has that option.
   init(_ arguments: Arguments, defaults: [String]) throws {
@@ -31,16 +32,6 @@ struct AttachOptions {
     request = try WorkloadRequest(Arguments(run, for: .run))
     try Server.code.validate(request, nodeAddress: node.address)
     address = IPAddress(AddressForm.unbracketed(request.address ?? node.address)) ?? .any
-  }
-}
-
-extension Arguments {
-  /// Re-attaching replaces all options, except that ports which `adopt` kept private stay private.
-  func keepingPrivatePorts(of earlier: OptionsFile) -> Arguments {
-    let given = allValues("label")
-    let kept = earlier.privatePortLabels.filter { label in !given.contains { $0.hasPrefix(label.prefix { $0 != "=" } + "=") } }
-    var result = self
-    if !kept.isEmpty { result.values["label"] = kept + given }
-    return result
+    nodeAddress = IPAddress(node.address) ?? .any
   }
 }

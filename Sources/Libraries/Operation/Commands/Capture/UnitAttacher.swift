@@ -6,6 +6,9 @@ import SnapshotModel
 
 /// Implements `attach UNIT`, which `adopt` also uses.
 struct UnitAttacher {
+  /// How long a running unit may take to open its declared ports, before a probe listens there in its place.
+  private static let openingTimeout: Duration = .seconds(3)
+
   private let unit: AttachedUnit
   private let facts: UnitFacts
   private let sockets: [UnitFacts]
@@ -39,10 +42,11 @@ struct UnitAttacher {
     let isNow = arguments.flag("now")
     let mistake = try otherInstances()
     if isNow, let mistake { throw CommandFailure(mistake) }
-    try attach()
+    let notesOnPorts: [String] = try await attach()
     let warnings = try [mistake, unreachablePorts, hiddenName].compactMap(\.self) + unit.filters().warnings
     warnings.forEach(Terminal.warn)
-    var lines = ["\(unit.unit) is attached as \(request.namespace)/\(request.workloadName) by \(unit.dropInPath)"]
+    var lines =
+      ["\(unit.unit) is attached as \(request.namespace)/\(request.workloadName) by \(unit.dropInPath)"] + notesOnPorts
     if request.takesCallersForLocal {
       lines.append(
         "on loopback it sees every caller as a local one; if it trusts those, attach it with --client-address caller")
@@ -59,8 +63,13 @@ struct UnitAttacher {
     return lines
   }
 
-  func attach() throws {
+  /// Returns the lines that say which ports stay private.
+  @discardableResult func attach() async throws -> [String] {
     try Self.tryFirewall()
+    try unit.refuseObstacles()
+    let client = try AdminClient(arguments)
+    try request.requireFreeName(arguments, stored: unit.optionsFile, among: client.nameHolders)
+    let findings: PortFindings = try await tryPorts(client)
     if CaptureFeature.missesControlGroups {
       Terminal.warn(
         "this kernel does not match sockets by control group, so undeclared ports stay open; \(CaptureFeature.controlGroups.remedy)"
@@ -68,9 +77,43 @@ struct UnitAttacher {
     }
     var options = AttachedUnit.Options()
     options.run = workload.run + (arguments.value("protocol") == "tcp" ? ["--label=\(OtherPorts.opaqueLabel)=true"] : [])
+    options.run += findings.labels.filter { request.labels[$0.key] == nil }.map { "--label=\($0.key)=\($0.value)" }.sorted()
     options.withdraw = workload.place + ["--namespace=\(request.namespace)", request.workloadName]
     options.failsClosed = try CaptureOptions(arguments).failsClosed
     try unit.attach(options)
+    let hasPrivatePorts: Bool = !PrivatePortLabel.all(in: findings.labels.merging(request.labels) { $1 }).isEmpty
+    return findings.notes + (hasPrivatePorts ? [request.adviceOnPrivatePorts] : [])
+  }
+
+  private func tryPorts(_ client: AdminClient) async throws -> PortFindings {
+    func places() -> [SocketAddress] {
+      PortFindings.places(of: allListeners, declared: request.ports, at: workload.address, nodeAddress: workload.nodeAddress)
+    }
+    // A probe of an attached unit would meet the mesh's own rules. It keeps its labels, and only a port on loopback can be new.
+    if AttachedUnit.all.contains(where: { $0.name == unit.name }) {
+      let stored: WorkloadRequest? = try? WorkloadRequest(Arguments(unit.optionsFile.runArguments, for: .run))
+      let offered: [UInt16] = stored?.address == request.address ? stored?.ports ?? [] : []
+      let new: [SocketAddress] = places().filter { place in
+        place.ip?.isLoopback == true && place.ip != workload.nodeAddress && place.port.map(offered.contains) == false
+      }
+      var local = PortExposure()
+      local.isLocal = true
+      return PortFindings(of: new) { $0.map { _ in local } }
+    }
+    let surveyor = HostSurveyor(client: client, nodeAddress: workload.nodeAddress, namespace: request.namespace)
+    let probe = try PortProbe(client: client, nodeAddress: workload.nodeAddress, programs: surveyor.runningContainers)
+    // A program that is starting would fail to bind a port while the probe holds it.
+    let deadline = ContinuousClock.now + (isActive ? Self.openingTimeout : .zero)
+    while ContinuousClock.now < deadline, !Set(allListeners.compactMap(\.port)).isSuperset(of: request.ports) {
+      try await Task.sleep(for: .milliseconds(100))
+    }
+    return PortFindings(of: places(), isRunning: isActive, probe: probe.exposures)
+  }
+
+  /// Where the unit's service and its socket units listen.
+  private var allListeners: [SocketAddress] {
+    let service: AttachedUnit = (try? AttachedUnit(unit.service)) ?? unit
+    return ProcessSockets.listeners(where: service.runs) + sockets.flatMap(\.listeners)
   }
 
   /// Restarts the unit, and returns once it responds on the same ports as before.

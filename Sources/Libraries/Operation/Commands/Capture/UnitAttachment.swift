@@ -43,8 +43,7 @@ extension AttachedUnit {
     return found.filter { isWanted($0["ActiveState"]) }.map { kind == .service && isTemplate ? $0["Id"] : unit }.sorted()
   }
 
-  /// Writes the unit's files and reloads systemd. If the loaded unit would still not be captured, it removes them and throws.
-  func attach(_ options: Options) throws {
+  func refuseObstacles() throws {
     guard ControlGroup.mountPoint != nil else {
       throw CommandFailure("this host has no cgroup v2 hierarchy; capture by user: mesh-node run --capture host --user NAME")
     }
@@ -54,6 +53,11 @@ extension AttachedUnit {
     if let other = Self.all.first(where: { $0.name != name && overlaps($0) }) {
       throw CommandFailure("\(service) is attached as \(other.unit) already; first: mesh-node detach \(other.unit)")
     }
+  }
+
+  /// Writes the unit's files and reloads systemd. If the loaded unit would still not be captured, it removes them and throws.
+  func attach(_ options: Options) throws {
+    let facts = try Systemctl.facts(ofLoaded: shownService)
     var options = options
     options.slice = facts["Slice"]
     options.resourceShares = facts.resourceShares

@@ -14,8 +14,10 @@ extension Command {
       there. Policies apply to every TCP port of a unit or container; --port gives one a name, a protocol and the
       health check.
 
-      --service defaults to the name of the unit or container, and --port to the ports of a socket or container. If the
-      application listens on 127.0.0.1 only, add --address 127.0.0.1.
+      --service defaults to the name of the unit or container, if that is free; replicas need the option. --port
+      defaults to the ports of a socket or container. If the application listens on 127.0.0.1 only, add --address 127.0.0.1.
+
+      A port that other hosts cannot reach stays closed to their workloads until you run mesh-node policy allow.
       """,
     examples: [
       "sudo mesh-node attach reviews --service-account reviews --version v2 --port 9080 --now",

@@ -10,10 +10,18 @@ extension Command {
     // At boot, the fail-closed rules must be in place before the container engine runs.
     let known = isForeground ? socketPath.map { (ContainerEngine(socketPath: $0), [EngineContainer]()) } : nil
     let (engine, containers) = try known ?? attached.findEngine(socketPath: socketPath)
-    let plan = try ContainerPlan(
-      attached.selector, arguments.keepingPrivatePorts(of: attached.optionsFile), engine: engine, containers: containers)
-    if isForeground { return try ContainerFollower(plan).run() }
-    return try await report(attached.attach(plan, containers: containers, joins: arguments.flag("join")), arguments)
+    // The unit of a stored attachment runs this command too, and must not change which of its ports are private.
+    let isStored: Bool = AttachedContainers.all.contains(attached)
+    let given = isStored ? arguments.keepingPrivatePorts(of: attached.optionsFile) : arguments.keepingUnpublishedPortsPrivate
+    let plan = try ContainerPlan(attached.selector, given, engine: engine, containers: containers)
+    if isForeground {
+      // This form stores nothing and may start before the node, so a name of this host or a stopped one may be its own.
+      let holders: [NameHolder] =
+        isStored ? [] : ((try? plan.client.nameHolders()) ?? []).filter { ![nil, plan.client.node].contains($0.node) }
+      try attached.requireFreeNames(plan, given, containers) { holders }
+      return try ContainerFollower(plan).run()
+    }
+    return try await report(attached.attach(plan, given, containers: containers), arguments)
   }
 
   static func attachProcess(_ arguments: Arguments) throws -> ExitStatus {
@@ -23,8 +31,15 @@ extension Command {
     }
     let client = try AdminClient(arguments)
     let process = pid_t(try arguments.number("pid", in: 1...UInt64(pid_t.max)) ?? 0)
-    let container = try CapturedContainer(of: process, WorkloadRequest(arguments), options.exclusions, for: client)
+    // A follower has put the labels of its attachment among the arguments. Without one, nobody says which ports are published.
+    let isByHand: Bool = currentEnvironment()[FollowerSocket.variable] == nil
+    let keepsPrivate: Bool = isByHand && !PortProbe.bypassesHost(NetworkNamespace(ofProcess: process))
+    let request = try WorkloadRequest(keepsPrivate ? arguments.keepingUnpublishedPortsPrivate : arguments)
+    let container = try CapturedContainer(of: process, request, options.exclusions, for: client)
     defer { container.network.removeRoutes() }
+    if keepsPrivate, !request.ports.isEmpty {
+      Terminal.errorLine("its ports are private until an ALLOW policy applies; \(request.adviceOnPrivatePorts)")
+    }
     return try WorkloadSupervisor(
       client: client, request: container.request, command: [], user: nil, stopTimeout: .zero, workloadSocket: "",
       network: container.network, container: container

@@ -30,7 +30,7 @@ mesh_node_force_bootstrap: false
 # Adds the ports between nodes to the zone of the node's address, where firewalld runs.
 mesh_node_open_firewalld: true
 
-# The arguments of one `mesh-node attach` each, such as "reviews --service-account reviews --port 9080 --now".
+# The arguments of one `mesh-node attach` each, such as "reviews --service reviews --service-account reviews --port 9080 --now".
 mesh_node_attach: []
 
 # How many seconds a node may take to become ready.

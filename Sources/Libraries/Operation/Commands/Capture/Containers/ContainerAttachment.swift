@@ -35,9 +35,7 @@ extension AttachedContainers {
   }
 
   /// Attaches the containers to the mesh, and returns the lines to print.
-  ///
-  /// - Parameter joins: whether a Compose project may share its services with workloads that already run in its namespace.
-  func attach(_ plan: ContainerPlan, containers all: [EngineContainer], joins: Bool) async throws -> [String] {
+  func attach(_ plan: ContainerPlan, _ given: Arguments, containers all: [EngineContainer]) async throws -> [String] {
     guard Systemctl.isRunning else {
       throw CommandFailure("systemd does not run here; keep this command running with --foreground")
     }
@@ -48,7 +46,7 @@ extension AttachedContainers {
       throw UsageError("there is no such container yet; say which ports --fail-closed should protect: --port PORT")
     }
     try refuseSecondAttachment(of: containers, among: plan.engine)
-    if case .project = selector, !joins, !Self.all.contains(self) { try refuseSharing(plan, containers) }
+    try requireFreeNames(plan, given, all, among: plan.client.nameHolders)
     try Systemctl.requirePackaged(unit)
     let running = containers.oneForEachNetwork
     let comparison = try ContainerComparison(before: running, plan)
@@ -73,7 +71,24 @@ extension AttachedContainers {
       }
     }
     if !plan.isOfProject { warnings += running.compactMap { Self.warningOfUDP($0, plan) } }
-    return describe(plan, all) + [state] + warnings + comparison.notes
+    return describe(plan, all) + [state] + Self.notesOnPrivatePorts(plan, given, containers) + warnings + comparison.notes
+  }
+
+  private static func notesOnPrivatePorts(_ plan: ContainerPlan, _ given: Arguments, _ containers: [EngineContainer])
+    -> [String]
+  {
+    guard (try? given.labels())?[PrivatePortLabel.unpublishedKey] != nil else { return [] }
+    let found: [String] = containers.flatMap { container -> [String] in
+      let unpublished: [ClosedRange<UInt16>] = plan.unpublishedPorts(of: container)
+      let ports: Set<UInt16> = container.listeningPorts.union((try? plan.request(for: container).ports) ?? [])
+      return ports.filter { port in unpublished.contains { $0.contains(port) } }.map { "\(plan.service(of: container)):\($0)" }
+    }
+    let rule: String = "unpublished ports stay closed to other hosts and networks until an ALLOW policy applies"
+    let target: String = if case .alike(let request) = plan.workloads { request.service } else { "SERVICE" }
+    return [
+      found.isEmpty ? rule : "\(rule): \(Set(found).sorted().listed(atMost: 12))",
+      WorkloadRequest.adviceOnPrivatePorts(of: target, in: plan.namespace),
+    ]
   }
 
   private static func warningOfUDP(_ container: EngineContainer, _ plan: ContainerPlan) -> String? {
@@ -117,18 +132,20 @@ extension AttachedContainers {
     }
   }
 
-  /// Refuses an unintended shared service name, since two databases under one name would each get half of the writes.
-  private func refuseSharing(_ plan: ContainerPlan, _ containers: [EngineContainer]) throws {
-    let projectServices = Set(containers.compactMap { try? plan.request(for: $0).service })
-    let clashing = try plan.client.call(AdminAPI.workloads).filter { workload in
-      guard workload.namespace == plan.namespace, workload.health != "leaving" else { return false }
-      // A project without containers yet may get any service name, so every workload of the namespace counts.
-      return projectServices.isEmpty || projectServices.contains(workload.service ?? workload.serviceAccount)
+  /// Refuses the names that were taken from the containers if other services have them. `--join` is a project's `--service`.
+  func requireFreeNames(
+    _ plan: ContainerPlan, _ given: Arguments, _ containers: [EngineContainer], among holders: () throws -> [NameHolder]
+  ) throws {
+    if case .alike(let request) = plan.workloads {
+      return try request.requireFreeName(given, stored: optionsFile, among: holders)
     }
-    guard !clashing.isEmpty else { return }
-    let names = Set(clashing.map { "\($0.service ?? $0.serviceAccount) on \($0.node)" }).sorted().joined(separator: ", ")
+    let isOwn: Bool = Self.all.contains(self) && (try? ContainerPlan(self))?.namespace == plan.namespace
+    let names = Set(containers.filter(plan.selects).map(plan.service))
+    guard !given.flag("join"), !isOwn, let rivals = try holders().rivals(ofProjectWith: names, in: plan.namespace) else {
+      return
+    }
     throw CommandFailure(
-      "the namespace \(plan.namespace) has \(names) already\n"
+      "nothing was attached: the namespace \(plan.namespace) has \(rivals) already\n"
         + "to share these services and their identities, add --join; to keep the project apart, add --namespace NAME")
   }
 
@@ -136,10 +153,11 @@ extension AttachedContainers {
   func servicesOfProject(_ client: AdminClient?) -> [(namespace: String, name: String)] {
     guard case .project = selector, let plan = try? ContainerPlan(self) else { return [] }
     let containers = plan.engine.isStopped ? [] : ((try? plan.engine.containers(selector)) ?? []).filter(plan.selects)
-    let absent = ((try? client?.call(AdminAPI.absentServices)) ?? []).filter { $0.namespace == plan.namespace }.map(\.name)
     let ended = ((try? client?.call(AdminAPI.workloads)) ?? []).filter {
       $0.namespace == plan.namespace && $0.health == "leaving"
     }
+    // Ask in this order, or a workload that ends between the two calls would be in neither list.
+    let absent = ((try? client?.call(AdminAPI.absentServices)) ?? []).filter { $0.namespace == plan.namespace }.map(\.name)
     // With --namespace, services without workloads may belong to something else, so they are left out.
     let names =
       containers.compactMap { try? plan.request(for: $0).service }
