@@ -130,11 +130,13 @@ public distributed actor ConfigActor: MeshActor {
     }
     let decision = admission.decision.warningOfNoReturn(from: base)
     guard decision.reply.isAccepted else { return .answered(decision.reply) }
+    let records: AuxiliaryChange? =
+      decision.changesAnything ? MigratedPermissions.storing(on: base, with: admission.auxiliary) : admission.auxiliary
     // Commit even a no-op change, since only the Raft log proves that no other role holder has changed the objects.
     let entry = ObjectTransaction(
       puts: decision.puts, deletes: decision.deletes, expectedRevision: LogIndex(decision.reply.revision),
       id: TransactionID(high: change.id.high, low: change.id.low &+ UInt64(attempt)), epoch: role.epoch,
-      author: change.author, auxiliary: admission.auxiliary)
+      author: change.author, auxiliary: records)
     if let limit = base.limit(passedBy: entry) { throw Self.error(passing: limit) }
     guard !change.isDryRun else {
       try ControlCommand.configuration(entry).checkedBytes()
@@ -221,7 +223,7 @@ public distributed actor ConfigActor: MeshActor {
     var settings = references()
     settings.teams = state.rights.teamNames
     settings.trustDomain = WorkloadDomains(in: state, nodeDomain: snapshots.layout.settings.trustDomain).current
-    let host = HostAdmission(grants: hostGrants, cluster: cluster, caller: RemoteCall.caller ?? cluster.local.name)
+    let host = HostAdmission(grants: hostGrants, control: state, cluster: cluster, caller: RemoteCall.caller ?? cluster.local.name)
     let decision = ConfigurationDecision.decide(
       change, state, &configuration, settings, cluster.secrets, now: wallSeconds(), host: host
     )
@@ -229,9 +231,7 @@ public distributed actor ConfigActor: MeshActor {
     .checkingLogins(change, state, configuration, cluster)
     guard let gatewayChange = GatewayChange(of: decision, configuration, settings, cluster.secrets) else { return decision }
     let isDeletion = if case .delete = change.operation { true } else { false }
-    let accessReview = GatewayReview(of: gatewayChange, refusesLostLogins: isDeletion && state.rights.isHardened) {
-      gatewayDryRun()
-    }
+    let accessReview = GatewayReview(of: gatewayChange, refusesLostLogins: isDeletion) { gatewayDryRun() }
     let portReview = GatewayPortReview(of: gatewayChange, sites: settings.gatewaySites) { gatewayDryRun() }
     return decision.adding((accessReview?.findings ?? []) + (portReview?.findings ?? []), to: change)
   }

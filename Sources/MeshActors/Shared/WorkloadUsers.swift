@@ -16,7 +16,7 @@ public struct WorkloadUsers: Sendable, Hashable {
   /// The users that count as the application itself. They reach its ports without passing its policies.
   public var ofApplication: Set<uid_t> { own }
 
-  /// The users that may call through the workload's ports in a hardened cluster; nil means all.
+  /// The users that may call through the workload's ports; nil means all.
   ///
   /// Root is one of them, unless the node runs as root: the node connects to the ports that others register.
   public var ofPorts: Set<uid_t>? {
@@ -24,6 +24,6 @@ public struct WorkloadUsers: Sendable, Hashable {
     return geteuid() == 0 ? own : own.union([0])
   }
 
-  /// Whether a process of the workload may have its keys and configuration in a hardened cluster.
+  /// Whether a process of the workload may have its keys and configuration.
   public func admits(_ user: uid_t) -> Bool { admitsAll || user == 0 || user == registrar || own.contains(user) }
 }

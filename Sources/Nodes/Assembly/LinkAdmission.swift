@@ -28,9 +28,7 @@ struct LinkAdmission {
       .formerVoter,
       "\(node) was a voter before the cluster was recovered without it, and may have changes that the cluster lacks; "
         + "save those there with mesh-node cluster backup --local FILE, stop it, "
-        + (listed.contains(node) && !control.rights.isHardened
-          ? "move its data directory away, and start it again"
-          : "move its data directory and cluster.json away, and join it with a new token: mesh-node token create"))
+        + "move its data directory and cluster.json away, and join it with a new token: mesh-node token create")
   }
 
   /// Whether the node offers the CA of a voter that a quorum recovery left out, and has not been admitted again with that CA. A
@@ -60,16 +58,15 @@ struct LinkAdmission {
     }
     switch trust {
     // This node's own join token may be an old one, whose key a worker node can read in the Raft log.
-    case .ownToken: if !control.rights.demandsSignatures { return nil }
+    case .ownToken: break
     // The CAs that this node knew may all have been replaced. With a leader, it learns the new ones from the log.
     case .laterMember:
       guard hasLeader else { return nil }
       guard let soleVoter else { return "\(node) is not known as a member yet" }
-      // The link would let this node adopt the peer's state, so a mere claim is not enough if rejoining requires a token.
-      guard control.rights.demandsSignatures else { return nil }
+      // The link would let this node adopt the peer's state, so a mere claim is not enough.
       return "\(node) has a later state than \(soleVoter), which was rolled back or recovered; if the others have a leader, "
         + "stop \(soleVoter), forget it there, and join it with an empty data directory; else join \(node) with a new token"
-    case .bundle where control.needsToken(node), .joinSecret where control.needsToken(node):
+    case .bundle where control.isForgotten(node), .joinSecret where control.isForgotten(node):
       return "\(node) was forgotten by the cluster, and comes back with a new token only: mesh-node token create"
     case .bundle:
       guard !loggedAuthorities.isEmpty else { return listed.contains(node) ? Self.noMember(node) : Self.unlisted(node) }
@@ -80,11 +77,10 @@ struct LinkAdmission {
     // The token was already validated along with its key.
     case .token: break
     }
-    // A forgotten node's certificate stays valid after another node takes its name. Anybody can offer another node's CA, so if
-    // nodes have different rights, a CA counts only with proof of its key.
-    let proven = authorities.prefix(ownsFirst ? 1 : 0)
-    let credited = control.rights.demandsSignatures ? Array(proven) : authorities
-    guard !loggedAuthorities.isEmpty, !Self.isAnyKnown(credited, loggedAuthorities.map(\.certificate)) else { return nil }
+    // A forgotten node's certificate stays valid after another node takes its name. Anybody can offer another node's CA, so a
+    // CA counts only with proof of its key.
+    let proven: [[UInt8]] = Array(authorities.prefix(ownsFirst ? 1 : 0))
+    guard !loggedAuthorities.isEmpty, !Self.isAnyKnown(proven, loggedAuthorities.map(\.certificate)) else { return nil }
     return """
       the cluster knows \(node) with another certificate authority; give it back the pki folder of its data directory, \
       join under a new name with --node NAME, or, when the other is gone for good: mesh-node node forget \(node)

@@ -64,7 +64,6 @@ extension NodeParts {
     // A new token lets a former voter in again.
     if options.token != nil { unlink("\(directory)/\(FencingReason.formerVoterMark)") }
     local.withdrawal = FencingReason(markedIn: directory)
-    local.beginsHardened = InitialHardening(file: file, storage: storage).isDue
     return try ClusterRuntime(
       loop: links.loop, local: local, links: links, storage: storage, secrets: secrets, identity: identity, trust: trust,
       savedRegistry: rememberedEntries, clock: clock, seed: seed, denied: denials.report)

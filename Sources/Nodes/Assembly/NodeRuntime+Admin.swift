@@ -44,7 +44,6 @@ extension NodeRuntime: NodeControl {
 
   func leaveForGood() { askToLeave() }
 
-  var unrecordedKubernetesUsers: [String] { get async { await kubernetes.unrecordedNames } }
 
   nonisolated func kubernetesAddress(opening: Bool) async throws -> SocketAddress? {
     try await opening ? kubernetes.open() : kubernetes.address

@@ -78,7 +78,7 @@ extension NodeRuntime {
       AuthorityLimit(cluster: cluster, access: access),
       services.deadNodeRemoval(fileSettings: file.settings) { [log] in log.warning($0) },
       services.formerVoterRemoval,
-      BackgroundJob(.established) { [self] in await InitialHardening(file: file, storage: parts.storage).run(in: cluster) },
+      MigrationProblems(cluster: cluster, confinement: features.confinement, kubernetes: kubernetes),
       reachability,
       BackgroundJob(.established) { await KnownMembers(of: self.node, in: self.file)?.follow(self.cluster, self.log) },
     ]

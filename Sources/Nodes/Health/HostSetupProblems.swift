@@ -1,5 +1,6 @@
 import Cluster
 import FeatureSupport
+import Networking
 import NodeSetup
 import Problems
 import Telemetry
@@ -14,6 +15,11 @@ struct HostSetupProblems: NodeComponent {
   private let parts: NodeParts
   private let cluster: ClusterRuntime
   private let disk: DiskProbe<Disk>
+  private let unknownCallers: String? =
+    SocketOwners.areTold
+    ? nil
+    : "the kernel does not tell the user of a connection, so the http_proxy ports refuse all calls; "
+      + "run modprobe tcp_diag, and reload the node"
 
   init(parts: NodeParts, cluster: ClusterRuntime) {
     self.parts = parts
@@ -27,7 +33,7 @@ struct HostSetupProblems: NodeComponent {
 
   func problems() async -> [Problem] {
     let disk = await disk.value
-    let obstacles = [disk?.socketObstacle, OpenFiles.warning].compactMap(\.self)
+    let obstacles = [disk?.socketObstacle, OpenFiles.warning, unknownCallers].compactMap(\.self)
     let placement = NodePlacement.note(of: parts.node, in: parts.file).map { Problem(.settings, $0) }
     return obstacles.map { Problem(.hostSetup, $0) } + [lackOfSpace(disk?.availableBytes), placement].compactMap(\.self)
   }

@@ -17,7 +17,6 @@ actor KubernetesEndpoint {
   private let cluster: ClusterRuntime
   private let catchingUp: StartupCatchUp
   private let node: KubernetesServer.Node
-  private let unrecordedUsers = UnrecordedUsers()
   private var running: (servers: LoopBound<[SmallHTTPServer]>, address: SocketAddress)?
 
   init(
@@ -49,7 +48,6 @@ actor KubernetesEndpoint {
     }
   }
 
-  var unrecordedNames: [String] { get async { await unrecordedUsers.names.sorted() } }
   var address: SocketAddress? { running?.address }
 
   func open() throws -> SocketAddress {
@@ -90,7 +88,7 @@ actor KubernetesEndpoint {
 
   /// Uses a separate event loop, so that handshakes and long lists do not delay gossip and Raft.
   private func serve(at hosts: [IPAddress], port: UInt16) throws(SystemError) -> LoopBound<[SmallHTTPServer]> {
-    let api = KubernetesServer(node: node, unrecordedUsers: unrecordedUsers)
+    let api = KubernetesServer(node: node)
     let loop = try EventLoop(name: "kubernetes")
     var servers: [SmallHTTPServer] = []
     for host in hosts {

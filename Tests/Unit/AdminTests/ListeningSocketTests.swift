@@ -37,22 +37,6 @@ import Testing
     #expect(ListeningSockets.ofThisHost.addresses.contains(listener.address))
   }
 
-  @Test func `finding the clients of a port reads nothing about closed connections`() throws {
-    func bytesReadByThisThread() throws -> Int {
-      let firstLine = try readFile("/proc/thread-self/io", bytesMax: 4096).prefix { $0 != 0x0A }
-      return try #require(Int(String(decoding: firstLine.dropFirst("rchar: ".count), as: UTF8.self)))
-    }
-    let listener = try Listener(on: .ip(.loopback, port: 0))
-    let closedCount = 200
-    for _ in 0..<closedCount { _ = try Socket.connect(to: listener.address) }
-    let client = try Socket.connect(to: listener.address)
-    let before = try bytesReadByThisThread()
-    #expect(ListeningSockets.clients(of: [listener.address]) == [listener.address: [geteuid()]])
-    #expect(try bytesReadByThisThread() - before < closedCount * 10)
-    _ = consume client
-    _ = consume listener
-  }
-
   @Test func `an application on all addresses, or on one that is not a loopback address, is reached by others`() throws {
     let (loopback, host) = (IPAddress.loopback, try #require(IPAddress("192.0.2.11")))
     let sockets = sockets()

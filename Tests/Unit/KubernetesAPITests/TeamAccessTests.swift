@@ -38,7 +38,7 @@ import Testing
     #expect(user.visible(findings).map(\.object) == ["VirtualService shop/a", "VirtualService shop/a", ""])
   }
 
-  @Test func `a canary of a hardened cluster reads the mesh's namespaces, and writes the others`() throws {
+  @Test func `a canary reads the mesh's namespaces, and writes the others`() throws {
     var user = try #require(APIUser(name: "flagger", role: .canary, readsSecrets: false))
     user.meshNamespaces = ["istio-system"]
     for (verb, namespace, isAllowed) in [
@@ -55,10 +55,10 @@ import Testing
     #expect(APICredential(urn: credential.urn) == credential)
   }
 
-  @Test func `a kubeconfig counts until it is revoked, and one without a record until the cluster is hardened`() throws {
+  @Test func `a kubeconfig counts until it is revoked, and one without a record unless the cluster was hardened`() throws {
     var state = ControlState()
     let old = APICredential.unrecorded(try #require(APIUser(name: "vera", role: .admin, readsSecrets: false)))
-    func counting() -> [Bool] { [.recorded(id: "a"), old].map { (try? $0.user(in: state.rights)) != nil } }
+    func counting() -> [Bool] { [.recorded(id: "a"), old].map { (try? $0.user(in: state)) != nil } }
     #expect(counting() == [false, true])
     _ = state.change(.recordKubeconfig(try record(), confining: true))
     #expect(counting() == [true, true])
@@ -67,6 +67,18 @@ import Testing
     _ = state.change(.revokeKubeconfig("a"))
     #expect(counting() == [false, false])
     #expect(state.rights.teams == [try DNSLabel("shop")])
+  }
+
+  @Test func `a kubeconfig without a record ends when it is issued again, or with all others`() throws {
+    var state = ControlState()
+    let users = try [APIUser.Role.admin, .viewer].map { try #require(APIUser(name: "vera", role: $0, readsSecrets: false)) }
+    func counting(after change: AuxiliaryChange) -> [Bool] {
+      for put in change.puts { state.auxiliary.set(put.key, to: put.bytes, at: LogIndex(1)) }
+      return users.map { (try? APICredential.unrecorded($0).user(in: state)) != nil }
+    }
+    #expect(counting(after: AuxiliaryChange()) == [true, true])
+    #expect(counting(after: UnrecordedKubeconfigs.ending(of: users[0])) == [false, true])
+    #expect(counting(after: UnrecordedKubeconfigs.ending()) == [false, false])
   }
 
   @Test func `a restore keeps the namespaces of teams, and no kubeconfig`() throws {

@@ -17,7 +17,7 @@ import Transport
       _ = try state.apply(LogEntry(index: state.applied.index.next, term: Term(1), payload: .command(command.encoded())))
     }
     let admission = LinkAdmission(listed: [try NodeName("n1"), try NodeName("n2")], control: state)
-    return admission.refusal(of: try NodeName(node), trust: trust, authorities: offering)
+    return admission.refusal(of: try NodeName(node), trust: trust, authorities: offering, ownsFirst: true)
   }
 
   @Test func `a free name is given to whoever knows the join secret`() throws {
@@ -31,7 +31,7 @@ import Transport
   }
 
   @Test func `a certificate that the bundle proves is believed of a member`() throws {
-    #expect(try refusal(of: "n1", trust: .bundle, offering: [[3], [1]]) == nil)
+    #expect(try refusal(of: "n1", trust: .bundle, offering: [[1], [3]]) == nil)
   }
 
   @Test func `a certificate lets nobody in whom the cluster does not know, or no longer`() throws {
@@ -50,8 +50,8 @@ import Transport
     let known = ControlCommand.addTrustAnchor(node: node, certificate: first.certificate.der)
     _ = try state.apply(LogEntry(index: LogIndex(1), term: Term(1), payload: .command(known.encoded())))
     let admission = LinkAdmission(listed: [node], control: state)
-    #expect(admission.refusal(of: node, trust: .joinSecret, authorities: [renewed.der]) == nil)
-    #expect(admission.refusal(of: node, trust: .joinSecret, authorities: [other.certificate.der]) != nil)
+    #expect(admission.refusal(of: node, trust: .joinSecret, authorities: [renewed.der], ownsFirst: true) == nil)
+    #expect(admission.refusal(of: node, trust: .joinSecret, authorities: [other.certificate.der], ownsFirst: true) != nil)
   }
 
   @Test func `a certificate of an earlier life does not give back a name that another has by now`() throws {
@@ -76,11 +76,13 @@ import Transport
     #expect(try refusal(of: "n2", trust: .token(7), offering: [[2]], gone: "n2") == nil)
   }
 
-  @Test func `in a hardened cluster a member proves the key of its CA, and a forgotten one needs a token`() throws {
+  /// A new cluster begins with the first of these changes, and an upgraded one gets the second.
+  @Test(arguments: [RightsChange.harden(true), .expectWorkers(controlKey: [9], listed: [])])
+  func `a member proves the key of its CA, and a forgotten one needs a token`(change: RightsChange) throws {
     let (n1, n2) = (try NodeName("n1"), try NodeName("n2"))
     var state = ControlState()
     let commands: [ControlCommand] = [
-      .addTrustAnchor(node: n1, certificate: [1]), .addTrustAnchor(node: n2, certificate: [2]), .changeRights(.harden(true)),
+      .addTrustAnchor(node: n1, certificate: [1]), .addTrustAnchor(node: n2, certificate: [2]), .changeRights(change),
       .forgetNode(n2),
     ]
     for command in commands {

@@ -117,15 +117,6 @@ import Testing
     #expect(!HostCaptureRequest.isService(of: 7, [:]))
   }
 
-  @Test func `the clients of a listener at every address are found`() throws {
-    let listener = try Listener(on: .ip(.any, port: 0))
-    let server = listener.address
-    let client = try Socket.connect(to: .ip(.loopback, port: server.port ?? 0))
-    #expect(ListeningSockets.clients(of: [server]) == [server: [geteuid()]])
-    _ = consume client
-    _ = consume listener
-  }
-
   @Test func `a flood of registrations slows its own user alone`() {
     let (rate, now) = (RegistrationRate(), Instant.zero + .seconds(1))
     #expect((0..<1000).count { _ in rate.admits(1, at: now) } == GrantLimits.registrationsAtOnce)

@@ -363,6 +363,10 @@ extension Problem.Code {
       Entry(
         .info, "A node's cluster file differs from the settings that are in force.",
         advice: "Follow the message.")
+    case .migratedPermission:
+      Entry(
+        .info, "An upgrade has kept a permission that a new cluster does not have.",
+        advice: "See [migrated permissions](../upgrading.md#migrated-permissions).")
     case .missingPrivileges:
       Entry(
         .info, "The node lacks the Linux capabilities that it needs to hold a gateway VIP.", advice: "See `mesh-node check`.")

@@ -66,6 +66,7 @@ extension Problem {
     case release
     case configuration
     case settings
+    case migratedPermission = "migrated_permission"
     case missingPrivileges = "missing_privileges"
     case other
 

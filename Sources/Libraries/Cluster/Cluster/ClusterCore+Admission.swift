@@ -121,9 +121,9 @@ extension ClusterCore {
   }
 
   /// On the leader, updates the control key after a join secret rotation, so that worker nodes also stop accepting holders of the
-  /// old secret as control nodes.
+  /// old secret as control nodes. An upgraded cluster gets its first key here.
   private func announceControlKey() {
-    guard raft.isLeader, let key = keys.controlKeyToAnnounce(in: raft.state) else { return }
+    guard raft.isLeader, let key = keys.controlKeyToAnnounce(in: raft.state, at: clock.milliseconds()) else { return }
     proposeQuietly(.changeRights(.expectWorkers(controlKey: key, listed: [])))
   }
 }

@@ -14,7 +14,7 @@ extension ClusterCore {
 
   func makeView() -> ClusterView {
     ClusterView(
-      members: membership.members, raft: raftStatus, control: publisher.shown(raft.state),
+      members: membership.members, raft: raftStatus, control: raft.state,
       heldRoles: Role.allCases.filter { roles.epoch(of: $0) != nil }, registry: registry.registry,
       registryVersion: publisher.registryVersion, localHealthScore: membership.localHealthScore,
       clockLeads: linkLedger.clockLeads.filter { membership.member($0.key)?.state.isLive == true },

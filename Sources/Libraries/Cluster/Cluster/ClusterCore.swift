@@ -52,9 +52,7 @@ final class ClusterCore {
     self.denied = denied
     var seeds = SeededGenerator(seed: seed)
     let outputs = DriverOutputs()
-    publisher = ViewPublisher(loop: loop, publication: publication, beginsHardened: local.beginsHardened) {
-      outputs.core?.makeView()
-    }
+    publisher = ViewPublisher(loop: loop, publication: publication) { outputs.core?.makeView() }
     keys = MembershipKeys(of: local, secrets: secrets, links: links)
     leaderDuties = LeaderDuties(on: loop)
     let verifier = EntryVerifier(trust: trust) { clock.seconds }
@@ -306,6 +304,8 @@ final class ClusterCore {
     let term = raft.isLeader ? raft.status.term : nil
     if term != leaderDuties.term {
       let formerTerm = leaderDuties.change(to: term)
+      // A cluster's first command says that it has nothing to migrate.
+      if term != nil, raft.hasNoCommands { proposeQuietly(.changeRights(.harden(true))) }
       // Another node may have led between this node's two terms, so discard the lease state.
       if formerTerm != nil { roles.feed(RoleAssignmentInput.steppedDown) }
       candidatesChanged()

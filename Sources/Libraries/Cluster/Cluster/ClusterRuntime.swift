@@ -93,7 +93,7 @@ public actor ClusterRuntime {
   /// Whether the node may add its CA to the trust bundle: the cluster file lists it, or it was admitted before.
   public nonisolated func mayAnnounceAuthority(_ node: NodeName) -> Bool {
     let control = view.control
-    guard control.desiredState(of: node) != .gone, !control.needsToken(node) else { return false }
+    guard control.desiredState(of: node) != .gone, !control.isForgotten(node) else { return false }
     return local.listed.contains { $0.name == node } || control.nodes[node] != nil
       || control.trust.nodes.contains(node)
   }
@@ -250,8 +250,6 @@ public struct ClusterLocal: Sendable {
   public var withdrawal: FencingReason?
   /// The node's address from the cluster file, if this host does not have that address.
   public var absentHost: String?
-  /// Whether the node applies the `hardened` setting from start-up, before that setting is in the Raft log.
-  public var beginsHardened = false
   /// How long a voter may be dead before another node is promoted to replace it.
   public var voterGracePeriod: Duration = .seconds(30)
   public init(

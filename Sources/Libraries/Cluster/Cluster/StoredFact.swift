@@ -15,8 +15,6 @@ public enum StoredFact {
   static let addressBook = "address-book"
   /// The cluster file's settings as of the last time its edits were committed to the log.
   public static let fileSettings = "file-settings"
-  /// Present once the cluster file's `hardened` setting has been committed to the log.
-  public static let hardened = "hardened"
   /// The record of calls at the last reload, as JSON.
   public static let recordedCalls = "recorded-calls"
   /// Which outbound port belongs to which workload.

@@ -11,17 +11,15 @@ final class ViewPublisher: TurnHandler {
   private let batches: Throttle
   private var pending: ClusterChange = []
   private var isDueInThisTurn: Bool = false
-  private var awaitsHardening: Bool
   /// The number of housekeeping rounds since the last change.
   private var quietLooks: Int = 0
   private(set) var registryVersion: UInt64 = 0
 
-  init(loop: EventLoop, publication: ClusterPublication, beginsHardened: Bool, makeView: @escaping () -> ClusterView?) {
+  init(loop: EventLoop, publication: ClusterPublication, makeView: @escaping () -> ClusterView?) {
     self.loop = loop
     self.publication = publication
     self.makeView = makeView
     batches = Throttle(on: loop)
-    awaitsHardening = beginsHardened
   }
 
   /// The view that was published last.
@@ -65,12 +63,6 @@ final class ViewPublisher: TurnHandler {
   // MARK: The contents of the view
 
   func registryChanged() { registryVersion &+= 1 }
-
-  /// The state to show. A node that begins hardened shows that setting until it is in the Raft log.
-  func shown(_ state: ControlState) -> ControlState {
-    if state.rights.isHardened { awaitsHardening = false }
-    return awaitsHardening ? state.hardened : state
-  }
 
   // MARK: Quiet times
 

@@ -65,7 +65,6 @@ public actor XDSServer {
       await newSnapshot.wait()
       guard !Task.isCancelled, !clients.isEmpty, let inputs = await inputs() else { continue }
       let registrars = Set(await workloads.registrars)
-      let isHardened = await snapshots.isHardened
       guard !clients.isEmpty else { continue }
       catalog = ResourceCatalog(inputs, after: catalog)
       for id in Array(clients.keys) {
@@ -73,7 +72,7 @@ public actor XDSServer {
         if let client = clients[id], !registrars.contains(client.owner) {
           client.call.end(.unavailable, "the workload \(client.owner.workload) is no longer registered")
         }
-        if isHardened, let client = clients[id], refuses(client.call, of: client.owner) {
+        if let client = clients[id], refuses(client.call, of: client.owner) {
           clients[id] = nil
           continue
         }
@@ -111,7 +110,7 @@ public actor XDSServer {
   public nonisolated func answer(_ call: GRPCExchange) async {
     let owners = await workloads.registrars.owning(call.peer)
     guard owners.count == 1, let owner = owners.first else { return await answerOutsider(call) }
-    if await snapshots.isHardened, refuses(call, of: owner) { return }
+    if refuses(call, of: owner) { return }
     switch call.method {
     case Method.stateOfTheWorld, Method.delta: await discover(call, for: owner)
     case Method.accessLogs: await countRequests(call, of: owner)

@@ -45,8 +45,6 @@ public enum KubernetesLimits {
   static let watchSecondsMax: Int64 = 1_800
   /// Short enough for a quiet watcher's version to stay within the history of a busy cluster.
   static let bookmarkInterval = Duration.seconds(30)
-  /// How long a watch waits for a version that this node has not received yet.
-  static let futureVersionTimeout = Duration.seconds(3)
   /// The limits on the number and size of the changes that a node caches per resource.
   static let cachedChangesMax = 1_000
   static let cachedChangeBytesMax = 4 << 20

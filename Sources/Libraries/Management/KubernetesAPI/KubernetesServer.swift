@@ -53,11 +53,9 @@ public struct KubernetesServer: Sendable {
 
   private let node: Node
   private let store: ObjectStore
-  private let unrecordedUsers: UnrecordedUsers
 
-  public init(node: Node, unrecordedUsers: UnrecordedUsers) {
+  public init(node: Node) {
     self.node = node
-    self.unrecordedUsers = unrecordedUsers
     store = ObjectStore(node: node)
   }
 
@@ -76,15 +74,13 @@ public struct KubernetesServer: Sendable {
       if case .recorded(let id) = credential, node.cluster.view.control.rights.kubeconfig(id) == nil {
         try await node.catchUp()
       }
-      let provisionalUser = try self.user(of: credential)
-      await unrecordedUsers.note(provisionalUser, with: credential)
+      _ = try self.user(of: credential)
       if let response = Self.constant(at: http) { return channel.respond(response) }
-      let warnings = try await catchUp(for: http, needsQuorum: provisionalUser.needsQuorum(node.cluster.view.control.rights))
+      // Without a quorum, this node could have missed a revocation, so even reads fail.
+      do { try await node.catchUp() } catch { throw StatusError.unconfirmed(at: node.cluster.local.name) }
       // Look the user up again, since catching up may have brought a revocation.
       var user = try self.user(of: credential)
-      let control = node.cluster.view.control
-      let isConfined = user.isTeam || (user.role == .canary && control.rights.isHardened)
-      if isConfined { user.meshNamespaces = control.meshNamespaces }
+      if user.isTeam || user.role == .canary { user.meshNamespaces = node.cluster.view.control.meshNamespaces }
       let catalog = await store.catalog()
       guard let request = try ResourceRequest(http, in: catalog) else {
         return channel.respond(try Self.document(at: http, catalog))
@@ -94,7 +90,7 @@ public struct KubernetesServer: Sendable {
         let secondsMax = client.notAfter - node.clock.seconds
         return try await store.start(Watcher(request, of: user, credential, channel: channel, secondsMax: secondsMax))
       }
-      channel.respond(try await response(to: request, user, catalog).warning(warnings))
+      channel.respond(try await response(to: request, user, catalog))
     } catch {
       let status = StatusError(error)
       channel.respond(HTTPResponse(json: status.json.text, status: status.reason.code))
@@ -102,37 +98,14 @@ public struct KubernetesServer: Sendable {
   }
 
   private func user(of credential: APICredential) throws -> APIUser {
-    let rights = node.cluster.view.control.rights
+    let control = node.cluster.view.control
     let name = node.cluster.local.name
-    guard !rights.isWorker(name) else {
+    guard !control.rights.isWorker(name) else {
       throw StatusError(.unavailable, "\(name) is a worker node, which serves no Kubernetes API; use a control node")
     }
-    do { return try credential.user(in: rights) } catch {
+    do { return try credential.user(in: control) } catch {
       node.cluster.denied(error)
       throw StatusError(.unauthorized, error.description)
-    }
-  }
-
-  /// Requests are linearizable, unless they name a version that this node has. Without a quorum, reads go on with a warning.
-  ///
-  /// - Parameter needsQuorum: if true, this node must catch up with the leader for every request, and fails it otherwise.
-  /// - Returns: the warnings for the response.
-  private func catchUp(for http: HTTPRequest, needsQuorum: Bool) async throws -> [String] {
-    if needsQuorum {
-      do { try await node.catchUp() } catch { throw StatusError.unconfirmed(at: node.cluster.local.name) }
-      return []
-    }
-    let isSelfReview = http.path.hasSuffix("reviews") && http.path.contains(".k8s.io/v1/selfsubject")
-    let isRead = http.method == "GET" || isSelfReview
-    let version = isRead ? try ResourceRequest.Query(http.query)["resourceVersion"].map(ResourceVersion.init(parsing:)) : nil
-    let localRevision = node.cluster.view.control.storeRevision
-    if let version, version.index <= localRevision, localRevision != .zero { return [] }
-    do {
-      try await node.catchUp(within: version == nil ? KubernetesLimits.readTimeout : KubernetesLimits.futureVersionTimeout)
-      return []
-    } catch  where isRead {
-      if let version, version.index > localRevision { throw Watcher.expired }
-      return ["node \(node.cluster.local.name) cannot confirm that it has the latest changes; see: mesh-node status"]
     }
   }
 

@@ -102,9 +102,7 @@ public enum AdminAPI {
   public static let rotateJoinSecret = Route<NoBody, Reply>("POST", "/v1/join-secret/rotate", .administer)
   public static let authority = Route<NoBody, AuthorityInfo>("GET", "/v1/ca", .read)
   public static let useAuthority = Route<AuthorityRequest, Reply>("POST", "/v1/ca", .administer)
-  public static let hardening = Route<NoBody, HardeningReport>("GET", "/v1/hardening", .read)
-  public static let harden = Route<NoBody, HardeningReport>("POST", "/v1/hardening", .administer)
-  public static let undoHardening = Route<NoBody, HardeningReport>("POST", "/v1/hardening/undo", .administer)
+  public static let revokePermission = Route<NameRequest, Reply>("POST", "/v1/permission/revoke", .administer)
 
   // MARK: The process and its other servers
 

@@ -28,6 +28,4 @@ enum CommandLineLimits {
   static let groupsMax = 65_536
   /// Requests of the demo's traffic kept for the live table and the tour.
   static let trafficSamplesMax = 20_000
-  /// The nodes that `harden` names in one line; JSON has all.
-  static let namedNodesMax = 5
 }

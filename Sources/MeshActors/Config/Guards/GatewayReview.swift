@@ -77,7 +77,7 @@ struct GatewayReview {
     if refusesLostLogins, let login = unintended.first(where: { $0.kind == .login }) {
       return Finding(
         severity: .error, code: Finding.Code.widenedAccess, reason: "this would open \(gain.pages) to \(audience)\(lacking)",
-        hint: "a hardened cluster permits that only if you delete \(login.owner) too, or first")
+        hint: "if that is meant, delete \(login.owner) too, or first")
     }
     let hint: String? =
       unintended.isEmpty ? nil : "if that is not meant, give the route that takes these requests the same access control"

@@ -45,10 +45,6 @@ public struct GuardSurvey: Sendable {
     }
     return LiveGuardFacts(settings, created: ages)
   }
-
-  public var pathEvasions: [(key: ObjectKey, evasion: PathEvasion)] {
-    PathEvasion.all(in: objects.map(\.object), settings: objects.first { $0.key == MeshConfiguration.key }?.object)
-  }
 }
 
 /// The compiler's input objects that affect access control. Reading them does not wait for the compiler.

@@ -1,10 +1,9 @@
-import Consensus
 import MeshObjects
 import Networking
 import Primitives
 import SnapshotModel
 
-/// Filters objects on their way to the compiler, disabling each use of host resources that the cluster file does not allow.
+/// Filters objects on their way to the compiler, disabling each use of host resources that is not permitted.
 ///
 /// Validating an object when it is written is not enough. The object may be older than the rules, may have been restored by a
 /// rollback, or may have been validated against another node's cluster file.
@@ -33,16 +32,19 @@ public struct ConfinedFeed: Sendable {
   }
 
   /// Returns the change with forbidden uses disabled. After a rule change, it includes all objects that may use the host.
-  mutating func confine(_ change: DecodedObjects.Change, under rights: Rights) -> DecodedObjects.Change {
+  mutating func confine(_ change: DecodedObjects.Change, migrated: Set<HostPermission> = [], teams: Set<String> = [])
+    -> DecodedObjects.Change
+  {
+    let new = HostConfinement(rules.grants, migrated: migrated, teams: teams)
     switch change {
     case .everything(let all):
       objects = [:]
       closed = [:]
       // Naming the mesh's settings as gone resets the root namespace, in case `all` does not have them.
-      _ = take(all, gone: [MeshConfiguration.key], rights)
+      _ = take(all, gone: [MeshConfiguration.key], new)
       return .everything(all.map { confined($0) })
     case .some(let gone, var put):
-      let rulesChanged = take(put, gone: gone, rights)
+      let rulesChanged = take(put, gone: gone, new)
       if rulesChanged {
         put += Set(objects.keys).subtracting(put.map(\.key)).sorted().compactMap { objects[$0] }
       }
@@ -50,9 +52,9 @@ public struct ConfinedFeed: Sendable {
     }
   }
 
-  /// Records the changed objects and the rights. Returns whether the rules have changed.
-  private mutating func take(_ put: [StoredObject], gone: [ObjectKey], _ rights: Rights) -> Bool {
-    var new = HostConfinement(rules.grants, rights)
+  /// Records the changed objects and the new rules. Returns whether the rules have changed.
+  private mutating func take(_ put: [StoredObject], gone: [ObjectKey], _ next: HostConfinement) -> Bool {
+    var new = next
     new.rootNamespace = rules.rootNamespace
     for key in gone {
       objects[key] = nil
@@ -71,7 +73,7 @@ public struct ConfinedFeed: Sendable {
     let rules = rules
     var first: HostUse?
     defer { closed[key] = first }
-    guard key.kind.mayUseHost, rules.confines(key.namespace) else { return stored }
+    guard key.kind.mayUseHost else { return stored }
     let object = stored.object.closingHostUses { use in
       if rules.allow(use, in: key.namespace) { return false }
       first = first ?? use
@@ -82,12 +84,12 @@ public struct ConfinedFeed: Sendable {
 }
 
 extension HostConfinement {
-  public init(_ grants: HostGrants, _ rights: Rights) {
-    self.init(grants, isHardened: rights.isHardened, teams: rights.teamNames)
-  }
-
-  /// The directories under which these rules let objects open files and sockets.
+  /// The directories under which these rules let objects open files and sockets, and the migrated paths.
   public var roots: HostRoots {
-    confinesAny ? HostRoots(files: grants.fileRoots, sockets: grants.socketRoots, refusesOtherFiles: isHardened) : HostRoots()
+    // A team may be able to make a link where it may name a path, so such a path stays within its root.
+    let named = migrated.filter { kept in
+      !kept.path.isEmpty && !teams.contains { allows(HostPermission(kept.setting, in: $0, path: kept.path)) }
+    }
+    return HostRoots(files: grants.fileRoots, sockets: grants.socketRoots, others: Set(named.map(\.path)))
   }
 }

@@ -10,6 +10,7 @@ import Synchronization
 package final class Confinement: SnapshotInput {
   private let cluster: ClusterRuntime
   private let stored: Mutex<ConfinedFeed>
+  private let migration = Mutex(MigratedPermissions.Cache())
 
   package init(_ grants: HostGrants, cluster: ClusterRuntime) {
     self.cluster = cluster
@@ -19,7 +20,9 @@ package final class Confinement: SnapshotInput {
   package var feed: ConfinedFeed { stored.withLock { $0 } }
 
   package func prepare(_ round: inout SnapshotRound, _ compiler: inout SnapshotCompiler) {
-    round.objects = stored.withLock { $0.confine(round.objects, under: round.rights) }
+    let control = round.control
+    let migrated: Set<HostPermission> = migration.withLock { $0.permissions(in: control) }
+    round.objects = stored.withLock { $0.confine(round.objects, migrated: migrated, teams: control.rights.teamNames) }
     round.findings += feed.findings
     HostRoots.inForce = feed.rules.roots
   }
@@ -27,7 +30,6 @@ package final class Confinement: SnapshotInput {
   package func complete(_ state: inout ProxyState, _ round: SnapshotRound, _ compiler: SnapshotCompiler) {
     state.confinement = feed.rules
     state.filterMemoryShares = compiler.quotaFactors.mapValues { $0 * FilterMemory.teamBytes }
-    guard state.confinement.isHardened else { return }
     var workloads: [String: PortUsers.Workload] = [:]
     for (key, users) in round.workloads.users {
       let isCaptured = round.workloads.hostCaptures[key] != nil

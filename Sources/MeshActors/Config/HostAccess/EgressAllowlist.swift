@@ -39,9 +39,7 @@ public struct EgressAllowlist: Sendable {
       confinement: {
         // Use the stricter of the served rules and the Raft log's: the served ones are newer after a start, and older later.
         var rules = served.feed.rules
-        let logged = cluster.view.control.rights
-        rules.isHardened = rules.isHardened || logged.isHardened
-        rules.teams.formUnion(logged.teamNames)
+        rules.teams.formUnion(cluster.view.control.rights.teamNames)
         return rules
       },
       nodes: {
@@ -70,7 +68,7 @@ public struct EgressAllowlist: Sendable {
 
   func isTeam(_ namespace: String?) -> Bool { namespace.map { confinement().teams.contains($0) } ?? false }
 
-  /// The address rule for calls to login providers, JWKS and module servers. Hardening alone does not restrict these, since
+  /// The address rule for calls to login providers, JWKS and module servers. Only those of teams are confined, since
   /// blocking a provider on a node's address would lock all users out.
   ///
   /// - Parameters:

@@ -75,7 +75,7 @@ public struct Registrar: Sendable, Hashable {
   /// Whether the peer is this registrar. The user is compared too, since the process id may have been reused.
   public func isSame(as peer: PeerCredentials) -> Bool { process == peer.process && users.registrar == peer.user }
 
-  /// Refuses a peer that runs as none of the workload's users, as a hardened cluster requires.
+  /// Refuses a peer that runs as none of the workload's users.
   public func denial(of peer: PeerCredentials, asking server: String) -> DeniedAction? {
     if users.admits(peer.user) { return nil }
     return DeniedAction(

@@ -24,7 +24,6 @@ public struct ServedSnapshot: Sendable {
   public let unopened: [UnopenedPort]
   /// Ports that open as soon as their gateway has its certificate.
   var withheld: [UnopenedPort] = []
-  public let isHardened: Bool
   /// False until this node has received the cluster's state, in this run or an earlier one. Until then it proxies nothing.
   public let hasClusterState: Bool
   /// The number of the trial whose change is in the snapshot.
@@ -49,7 +48,6 @@ public struct ServedSnapshot: Sendable {
     reasonsOfUnenforced = round.stored.reasons
     openGuards = round.stored.openGuards
     unopened = listeners.compactMap { UnopenedPort($0, state.snapshot) } + compiler.displacedPorts.map { UnopenedPort($0) }
-    isHardened = round.rights.isHardened
     hasClusterState = round.hasClusterState
     trial = round.trial
     floatingHolders = round.floatingHolders

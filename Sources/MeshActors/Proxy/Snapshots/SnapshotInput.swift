@@ -44,8 +44,6 @@ extension Wakeup: SnapshotSubscriber {
 /// What one snapshot is made from, and what the inputs have noted about it.
 package struct SnapshotRound {
   package let control: ControlState
-  /// The rights in the Raft log, even while `control` is the state saved from the node's last run.
-  let rights: Rights
   package let domains: WorkloadDomains
   let workloads: WorkloadNeeds
   package var contexts: WorkloadContexts

@@ -34,8 +34,6 @@ public actor SnapshotPublisher {
   private var followedView: ClusterView?
   /// The issuers that workloads trust, by trust domain; nil before the first certificates.
   public var trustedDomains: TrustedDomains? { contexts.trustedDomains }
-  /// Whether the served state is hardened. Until one is served, the stricter rules hold.
-  public nonisolated var isHardened: Bool { get async { await serving?.isHardened ?? true } }
   public nonisolated var denied: DeniedAction.Report { cluster.denied }
   /// The last state of an earlier run, served until the cluster's current state is known.
   private var remembered: ControlState?
@@ -259,8 +257,7 @@ public actor SnapshotPublisher {
     let control = controlToServe(view)
     let crashWatch = followed == nil ? crashWatch : nil
     var round = SnapshotRound(
-      control: control, rights: (followed?.control ?? view.control).rights,
-      domains: WorkloadDomains(in: control, nodeDomain: layout.settings.trustDomain), workloads: workloads, contexts: contexts)
+      control: control, domains: WorkloadDomains(in: control, nodeDomain: layout.settings.trustDomain), workloads: workloads, contexts: contexts)
     for index in inputs.indices { inputs[index].begin(&round) }
     crashWatch?.roundBegan(with: round.control, isTrial: round.trial != nil)
 

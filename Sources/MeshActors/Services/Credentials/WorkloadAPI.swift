@@ -115,7 +115,7 @@ public struct WorkloadAPI: Sendable {
     guard let process = CallingProcess(peer) else { return nil }
     let registrars = await workloads.registrars
     let ancestor = registrars.ancestor(of: process)
-    let denial = await snapshots.isHardened ? ancestor?.denial(of: peer, asking: "the Workload API") : nil
+    let denial = ancestor?.denial(of: peer, asking: "the Workload API")
     if let ancestor, denial == nil { return ancestor.account }
     // Every process in a captured cgroup has the workload's identity, whichever user it runs as.
     if let account = await workloads.account(ofCapturedProcess: process.id) { return account }

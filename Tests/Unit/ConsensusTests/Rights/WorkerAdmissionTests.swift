@@ -1,6 +1,7 @@
-import Consensus
 import Primitives
 import Testing
+
+@testable import Consensus
 
 /// Classes, names and signed tokens, as the log decides them.
 struct WorkerAdmissionTests {
@@ -82,6 +83,15 @@ struct WorkerAdmissionTests {
     #expect(try plain.apply(announcement) == applied)
     _ = try plain.apply(.forgetNode(name("n2")))
     #expect(try plain.apply(announcement) == .invalid(.unknownNode))
+  }
+
+  @Test func `an upgraded cluster gets a control key once its unsigned tokens have expired, and a new one needs none`() throws {
+    var upgraded = ControlBench()
+    _ = try upgraded.apply(.createToken(Self.token(1)))
+    #expect(!upgraded.state.wantsControlKey(at: 99) && upgraded.state.wantsControlKey(at: 100))
+    var new = ControlBench()
+    _ = try new.apply(.changeRights(.harden(true)))
+    #expect(!new.state.wantsControlKey(at: 100) && bench.state.wantsControlKey(at: 0))
   }
 
   @Test mutating func `a revoked token and a backup keep no terms`() throws {

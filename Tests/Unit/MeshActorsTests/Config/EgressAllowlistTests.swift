@@ -20,18 +20,18 @@ extension EgressAllowlist {
 }
 
 @Suite struct EgressAllowlistTests {
-  private func allowlist(isHardened: Bool) -> EgressAllowlist {
+  private func allowlist(migrated: Set<HostPermission> = []) -> EgressAllowlist {
     var grants = HostGrants()
     grants.localEndpointNamespaces = ["trusted"]
-    return EgressAllowlist(HostConfinement(grants, isHardened: isHardened, teams: ["shop", "trusted"]))
+    return EgressAllowlist(HostConfinement(grants, migrated: migrated, teams: ["shop", "trusted"]))
   }
 
   private func admits(_ rule: AddressRule, _ text: String, port: UInt16 = 9443) -> Bool {
     IPAddress(text).map { rule.refusal(of: $0, port: port, for: "server.test") == nil } ?? false
   }
 
-  @Test(arguments: [false, true]) func `a team reaches a node only at its gateway`(isHardened: Bool) async {
-    let allowlist = allowlist(isHardened: isHardened)
+  @Test func `a team reaches a node only at its gateway`() async {
+    let allowlist = allowlist(migrated: [HostPermission(.localEndpointNamespaces, in: "shop")])
     let rules = [
       await allowlist.rule(in: "shop", allowing: []), await allowlist.rule(ofIssuerIn: "shop", calling: "server.test"),
     ]
@@ -42,20 +42,18 @@ extension EgressAllowlist {
   }
 
   @Test func `the cluster file opens the nodes to a team`() async {
-    let allowlist = allowlist(isHardened: false)
+    let allowlist = allowlist()
     let (listed, trusted) = (
       await allowlist.rule(in: "shop", allowing: ["server.test"]), await allowlist.rule(in: "trusted", allowing: [])
     )
     #expect(admits(listed, "192.0.2.1") && admits(trusted, "192.0.2.1") && !admits(trusted, "127.0.0.1"))
   }
 
-  @Test(arguments: [false, true]) func `hardening confines the Issuers of others, and not their providers`(isHardened: Bool)
-    async
-  {
-    let allowlist = allowlist(isHardened: isHardened)
+  @Test(arguments: [false, true]) func `the Issuers of others need a permission, and their providers none`(isKept: Bool) async {
+    let allowlist = allowlist(migrated: isKept ? [HostPermission(.localEndpointNamespaces, in: "bank")] : [])
     let provider = await allowlist.rule(in: "bank", allowing: [])
     let issuer = await allowlist.rule(ofIssuerIn: "bank", calling: "server.test")
     let clusterIssuer = await allowlist.rule(ofIssuerIn: nil, calling: "server.test")
-    #expect(admits(provider, "192.0.2.1") && admits(issuer, "192.0.2.1") != isHardened && admits(clusterIssuer, "127.0.0.1"))
+    #expect(admits(provider, "192.0.2.1") && admits(issuer, "192.0.2.1") == isKept && admits(clusterIssuer, "127.0.0.1"))
   }
 }

@@ -3,7 +3,6 @@ import Primitives
 import SnapshotModel
 import Testing
 
-@testable import Consensus
 @testable import MeshActors
 
 /// Objects that name files, sockets and local addresses, or bring scripts.
@@ -102,49 +101,47 @@ import Testing
   }
 
   @Test(arguments: cases) func `apply names the missing right, and the right admits the namespace alone`(use: Case) throws {
-    for rules in [HostConfinement(isHardened: true), HostConfinement(teams: ["shop"])] {
+    for rules in [HostConfinement(), HostConfinement(teams: ["shop"])] {
       let refusals = try findings(use.text(), rules)
       #expect(!refusals.isEmpty && refusals.allSatisfy { $0.severity == .error && $0.reason.hasSuffix("needs \(use.right)") })
       #expect(try findings(use.text(), rules, isStored: true).map(\.severity) == refusals.map { _ in .warning })
     }
-    #expect(try findings(use.text(), HostConfinement(teams: ["bank"])) == [])
-    #expect(try findings(use.text(), HostConfinement(Self.granted, isHardened: true)) == [])
-    #expect(try findings(use.text(in: "bank"), HostConfinement(Self.granted, isHardened: true)) != [])
-    let ofRoot = try findings(use.text(in: "istio-system"), HostConfinement(isHardened: true))
+    #expect(try findings(use.text(), HostConfinement(Self.granted)) == [])
+    #expect(try findings(use.text(in: "bank"), HostConfinement(Self.granted)) != [])
+    let ofRoot = try findings(use.text(in: "istio-system"), HostConfinement())
     #expect(ofRoot.isEmpty == use.right.hasSuffix("Namespaces"))
   }
 
-  @Test(arguments: cases) func `a node closes a stored object's use while the cluster is hardened`(use: Case) throws {
+  @Test(arguments: cases) func `a node closes a stored object's use while it has no permission`(use: Case) throws {
     let object = try read(use.text()).objects[0]
     var feed = ConfinedFeed(HostGrants())
     let all = DecodedObjects.Change.everything([StoredObject(object, created: 1)])
-    #expect(served(feed.confine(all, under: Rights())) == [object])
-    let hardened = ControlState().hardened.rights
-    let closed = try #require(served(feed.confine(.some(gone: [], put: []), under: hardened)).first)
+    let migrated = Set(object.hostUses.map { $0.permission(in: "shop") })
+    #expect(served(feed.confine(all, migrated: migrated)) == [object])
+    let closed = try #require(served(feed.confine(.some(gone: [], put: []))).first)
     #expect(closed != object && closed.spec != object.spec && feed.findings.map { $0.reason.contains(use.right) } == [true])
     let left = closed.hostUses.filter { $0.kind != .script && !$0.target.hasPrefix("/dev/null/") }
     #expect(left == [] && closed.extensionFilters.allSatisfy { $0.withholding != nil })
-    #expect(served(feed.confine(.some(gone: [], put: []), under: hardened)) == [])
-    #expect(served(feed.confine(.some(gone: [], put: []), under: Rights())) == [object] && feed.findings == [])
+    #expect(served(feed.confine(.some(gone: [], put: []))) == [])
+    #expect(served(feed.confine(.some(gone: [], put: []), migrated: migrated)) == [object] && feed.findings == [])
 
     var permitting = ConfinedFeed(Self.granted)
-    #expect(served(permitting.confine(all, under: hardened)) == [object])
+    #expect(served(permitting.confine(all)) == [object])
   }
 
-  @Test func `a namespace is confined once it is a team's, and free once it is the root namespace`() throws {
+  @Test func `a namespace may have scripts once it is the root namespace`() throws {
     let script = try read(Case("TrafficExtension", "spec: {lua: {inlineCode: return}}", "").text()).objects[0]
     let settings = try read(
       "{apiVersion: v1, kind: ConfigMap, metadata: {name: istio, namespace: istio-system}, data: {mesh: 'rootNamespace: shop'}}"
     )
-    var (feed, rights) = (ConfinedFeed(HostGrants()), Rights())
-    rights.teams = [try DNSLabel("shop")]
-    #expect(served(feed.confine(.everything([StoredObject(script, created: 1)]), under: rights)) != [script])
+    var feed = ConfinedFeed(HostGrants())
+    #expect(served(feed.confine(.everything([StoredObject(script, created: 1)]))) != [script])
     let change = DecodedObjects.Change.some(gone: [], put: [StoredObject(settings.objects[0], created: 2)])
-    #expect(served(feed.confine(change, under: rights)).contains(script))
+    #expect(served(feed.confine(change)).contains(script))
   }
 
   @Test func `the address of a node needs leave, and other addresses and a workload's own port need none`() throws {
-    let rules = HostConfinement(isHardened: true)
+    let rules = HostConfinement()
     let cases = ["192.0.2.1", "192.0.2.2", "db.example"].map { Case("WorkloadEntry", "spec: {address: \($0)}", "") }
     let refused = try (cases + [Self.ingress("defaultEndpoint: '0.0.0.0:80'")]).map { try findings($0.text(), rules).count }
     #expect(refused == [1, 0, 0, 0])
@@ -160,7 +157,7 @@ import Testing
 
   @Test func `no root is suggested for a path that none can allow`() throws {
     let use = Self.rule("trafficPolicy: {tls: {mode: SIMPLE, caCertificates: /srv/shop/../bank/ca}}")
-    #expect(try findings(use.text(), HostConfinement(isHardened: true)).map(\.hint) == ["write an absolute path without '..'"])
+    #expect(try findings(use.text(), HostConfinement()).map(\.hint) == ["write an absolute path without '..'"])
   }
 
   @Test func `the finding about a closed ServiceEntry names its hosts, for explain`() throws {
@@ -168,7 +165,7 @@ import Testing
       "spec: {hosts: [db.example], resolution: STATIC, ports: [{number: 80, name: http}], endpoints: [{address: 127.0.0.1}]}"
     let object = try read(Case("ServiceEntry", spec, "").text()).objects[0]
     var feed = ConfinedFeed(HostGrants())
-    _ = feed.confine(.everything([StoredObject(object, created: 1)]), under: ControlState().hardened.rights)
+    _ = feed.confine(.everything([StoredObject(object, created: 1)]))
     #expect(feed.findings.map(\.hosts) == [["db.example"]])
   }
 

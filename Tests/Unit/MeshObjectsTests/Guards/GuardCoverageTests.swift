@@ -183,7 +183,8 @@ import Testing
     let policy: String = Self.object(
       .authorizationPolicy, "guard", "action: \(action), rules: [{to: [{operation: {\(rule)}}]}]")
     let objects: [MeshObject] = Fixture.changeSet(Self.mesh("pathNormalization: {normalization: \(mode)}") + policy).objects
-    let reason: String = PathEvasion.all(in: objects, settings: objects.first).first?.evasion.reason ?? ""
+    let normalization: PathNormalizationMode = MeshConfiguration.of(objects.first)?.pathNormalization ?? .byDefault
+    let reason: String = objects.last.flatMap { PathEvasion($0, under: normalization) }?.reason ?? ""
     #expect(["//", "%2F", "..%2f", ";", "..;"].filter { reason.contains("'\($0)'") } == spellings)
   }
 }

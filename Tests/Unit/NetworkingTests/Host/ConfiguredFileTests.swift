@@ -58,16 +58,18 @@ import Testing
     symlink("\(root)/shop/live", "\(root)/shop/current")
     symlink("\(root)/shop", "\(root)/shop/top")
     let files = PathRoots(["\(root)/shop", "\(root)/shop/named", "\(root)/data"])
-    func read(_ name: String, hardened: Bool = true) -> String {
-      let roots = HostRoots(files: files, refusesOtherFiles: hardened)
+    func read(_ name: String, others: Set<String>? = []) -> String {
+      let roots = HostRoots(files: files, others: others)
       do {
         return String(decoding: try ConfiguredFile.read("\(root)/\(name)", bytesMax: 9, within: roots), as: UTF8.self)
       } catch { return error.description }
     }
-    #expect([read("shop/live/inside"), read("shop/named"), read("own.pem", hardened: false)] == ["shop", "text", "text"])
+    #expect([read("shop/live/inside"), read("shop/named"), read("own.pem", others: nil)] == ["shop", "text", "text"])
     #expect([read("shop/current/inside"), read("shop/top/ca.pem")] == ["shop", "shop"])
+    #expect(["shop/outside", "shop/../own.pem"].map { read($0, others: ["\(root)/\($0)"]) } == ["text", "text"])
+    #expect(read("data/pki/key.pem", others: ["\(root)/data/pki/key.pem"]).contains("data directory"))
     #expect(read("shop/top/outside").contains("leaves its root"))
-    #expect([read("shop/outside"), read("shop/absolute", hardened: false)].allSatisfy { $0.contains("leaves its root") })
+    #expect([read("shop/outside"), read("shop/absolute", others: nil)].allSatisfy { $0.contains("leaves its root") })
     #expect([read("own.pem"), read("shop/../own.pem")].allSatisfy { $0.contains("none of the fileRoots") })
     #expect(read("shop/live").hasSuffix("is not a regular file") && read("data/pki/key.pem").contains("data directory"))
   }

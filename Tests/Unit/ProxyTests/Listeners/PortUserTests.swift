@@ -4,7 +4,7 @@ import Testing
 
 @testable import Proxy
 
-/// In a hardened cluster, a port that lends an identity asks for the user of its client.
+/// A port that lends an identity asks for the user of its client.
 @Suite struct PortUserTests {
   @Test func `the kernel tells the user of a connection, and of nothing else`() throws {
     let listener = try Listener(on: .ip(.loopback, port: 0))

@@ -17,18 +17,21 @@ public struct HostRoots: Sendable, Equatable {
 
   let files: PathRoots
   private let sockets: PathRoots
-  private let refusesOtherFiles: Bool
+  /// The paths that are permitted one by one, wherever their links lead. Nil permits every path outside the roots.
+  private let others: Set<String>?
 
-  public init(files: PathRoots = PathRoots(), sockets: PathRoots = PathRoots(), refusesOtherFiles: Bool = false) {
+  public init(files: PathRoots = PathRoots(), sockets: PathRoots = PathRoots(), others: Set<String>? = nil) {
     self.files = files
     self.sockets = sockets
-    self.refusesOtherFiles = refusesOtherFiles
+    self.others = others
   }
 
   /// A descriptor that names the file without opening it; the caller closes it.
   func locate(file path: String) throws(FileReadError) -> Int32 {
-    let place = files.place(of: path)
-    guard place != nil || !refusesOtherFiles else {
+    let place = isNamed(path) ? nil : files.place(of: path)
+    guard place != nil || others == nil || isNamed(path) else {
+      // The compiler puts a name that is no path in the place of a missing credential.
+      guard path.hasPrefix("/") else { throw .system(SystemError("read \(path)", code: ENOENT)) }
       throw .forbidden(path, reason: "lies below none of the fileRoots of the cluster file")
     }
     do { return try Self.locate(place, or: path) } catch {
@@ -57,16 +60,10 @@ public struct HostRoots: Sendable, Equatable {
     }
   }
 
-  /// Whether the path is lexically under an allowed root but escapes it through a symbolic link.
-  public func isLeft(by path: String, asSocket: Bool) -> Bool {
-    do { close(try Self.locate(asSocket ? socketPlace(path) : files.place(of: path), or: path)) } catch {
-      return error.code == EXDEV
-    }
-    return false
-  }
+  private func isNamed(_ path: String) -> Bool { others?.contains(path) == true }
 
   private func socketPlace(_ path: String) -> PathRoots.Place? {
-    path.utf8.first == ASCII.slash ? sockets.place(of: path) : nil
+    path.utf8.first == ASCII.slash && !isNamed(path) ? sockets.place(of: path) : nil
   }
 
   /// Returns an `O_PATH` descriptor for the file, and throws `EXDEV` if a link leads out of the root of `place`.

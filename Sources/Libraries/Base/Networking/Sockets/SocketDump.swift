@@ -16,9 +16,7 @@ struct SocketDump {
     }
 
     var localPort: UInt16 { port(at: 4) }
-    var remotePort: UInt16 { port(at: 6) }
     var localAddress: IPAddress? { address(at: 8) }
-    var remoteAddress: IPAddress? { address(at: 24) }
     /// The index of the interface that the socket is bound to, or 0.
     var interface: UInt32 { Netlink.long(bytes.dropFirst(40)) }
     var user: uid_t { Netlink.long(bytes.dropFirst(64)) }

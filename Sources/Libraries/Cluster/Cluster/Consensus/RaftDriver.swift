@@ -111,6 +111,7 @@ final class RaftDriver: TimerHandler, TurnHandler {
 
   var status: RaftStatus { raft.status }
   var isLeader: Bool { raft.isLeader }
+  var hasNoCommands: Bool { raft.hasNoCommands }
   var logCoversState: Bool { raft.covers(state.applied) }
   /// False while this node cannot persist votes and entries.
   var takesPart: Bool { fault == nil && !isFrozen }

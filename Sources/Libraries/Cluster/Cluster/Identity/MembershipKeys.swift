@@ -58,11 +58,10 @@ final class MembershipKeys {
   }
 
   /// The control key of the current join secret, if the log has another one.
-  func controlKeyToAnnounce(in state: ControlState) -> [UInt8]? {
+  func controlKeyToAnnounce(in state: ControlState, at milliseconds: UInt64) -> [UInt8]? {
     let loggedKey = state.rights.admissions.controlKey
     let seal = secrets.seal
-    // The log has no control key before the first worker token.
-    guard !loggedKey.isEmpty, announcedSecret != seal.check else { return nil }
+    guard state.wantsControlKey(at: milliseconds), announcedSecret != seal.check else { return nil }
     // A leader may not have received the current join secret yet.
     guard seal.check == state.identity?.secret.check, let key = seal.controlKeys.first?.publicKey.der else { return nil }
     if key != loggedKey { return key }

@@ -10,7 +10,6 @@ struct LocalStoreRepair {
     StoredFact.gateways: "gateways that were added by command have to be added again (mesh-node gateway add)",
     StoredFact.attachedUnits: "the ports of a stopped attached unit are not protected until it has run again",
     StoredFact.departure: "a node that had left the cluster joins it again",
-    StoredFact.hardened: "\"hardened\" in the cluster file takes effect again",
   ]
 
   private var file: String { "\(directory)/local.db" }

@@ -19,8 +19,8 @@ public enum StorageError: Error, Hashable, Sendable, CustomStringConvertible {
 
   /// Instructions for the operator when a node's stored data is unusable.
   static let lostDisk: String = """
-    let the cluster forget this node (mesh-node node forget, on another one), move the data directory away and start this node again; \
-    if the cluster is hardened or has grown by tokens, move cluster.json away too, and join with a new token; \
+    let the cluster forget this node (mesh-node node forget, on another one), move the data directory and cluster.json away, \
+    and join with a new token; \
     a node without others begins anew with a backup (mesh-node cluster restore)
     """
 

@@ -30,6 +30,9 @@ struct RaftLog: Sendable, Equatable {
   }
   /// Whether no entry or snapshot has a configuration yet, so that only the bootstrap configuration applies.
   var lacksConfiguration: Bool { configuration.index == .zero }
+  var hasNoCommands: Bool {
+    base.index == .zero && !entries.contains { if case .command = $0.payload { true } else { false } }
+  }
 
   /// The term of the entry at `index`, or nil when it is not held.
   func term(at index: LogIndex) -> Term? {

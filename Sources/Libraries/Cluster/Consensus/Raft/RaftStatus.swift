@@ -49,6 +49,9 @@ extension Raft {
     if case .leader = state { true } else { false }
   }
 
+  /// Whether the log has held no command yet. On a leader, that means that the cluster is new.
+  public var hasNoCommands: Bool { log.hasNoCommands }
+
   /// On a leader, the index that the next entry will get.
   public var nextIndex: LogIndex { log.last.index.next }
 

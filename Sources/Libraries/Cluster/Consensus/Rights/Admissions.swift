@@ -8,7 +8,7 @@ public struct Admissions: Hashable, Sendable {
   /// The keys and restrictions of each signed join token.
   public internal(set) var terms: [JoinTokenID: TokenTerms] = [:]
   /// A public key derived from the Secrets' encryption key. Worker nodes use it to authenticate control nodes that joined while
-  /// they were offline. Empty until the first worker token.
+  /// they were offline. Empty until the first worker token, or until an upgrade sets it.
   public internal(set) var controlKey: [UInt8] = []
   /// The node names that are listed in cluster files. Worker nodes may not use them.
   public internal(set) var listed: [NodeName] = []
@@ -54,7 +54,7 @@ extension ByteReader {
 }
 
 extension Rights {
-  /// Whether nodes and tokens must authenticate by signature, because the cluster is hardened or workers can read its log.
+  /// Whether the log refuses unsigned tokens, and remembers forgotten nodes. An upgraded cluster gets there by its control key.
   public var demandsSignatures: Bool { isHardened || !admissions.controlKey.isEmpty }
 }
 
@@ -79,7 +79,19 @@ extension ControlState {
   }
 
   /// Whether this node was removed, and needs a join token rather than the join secret to rejoin.
-  public func needsToken(_ name: NodeName) -> Bool {
+  public func isForgotten(_ name: NodeName) -> Bool {
+    rights.admissions.forgotten.contains(name) && trust.anchors(of: name).isEmpty
+  }
+
+  /// Whether the leader should put the control key into the log, or keep it current there. The first key revokes all unsigned
+  /// tokens, so an upgraded cluster waits until those have expired.
+  public func wantsControlKey(at milliseconds: UInt64) -> Bool {
+    guard rights.admissions.controlKey.isEmpty else { return true }
+    return !rights.demandsSignatures && unsignedTokens.allSatisfy { $0.expiresAt <= milliseconds }
+  }
+
+  /// The forgotten nodes that the log itself refuses. Stored logs were applied by this rule, and must give the same state again.
+  func needsToken(_ name: NodeName) -> Bool {
     (rights.isHardened || rights.isWorker(name)) && rights.admissions.forgotten.contains(name)
   }
 

@@ -2,7 +2,9 @@ import Primitives
 
 /// The part of the control state that defines restricted, non-administrator permissions.
 public struct Rights: Hashable, Sendable {
-  /// Set by `mesh-node cluster harden`, which revokes the permissions that every local user and object otherwise has.
+  /// Whether the cluster has nothing to migrate, because it began with 0.7.0 or later, or was hardened before.
+  ///
+  /// An upgrade never sets this: a node of 0.6.0 would then enforce the restrictions without knowing the migrated permissions.
   public internal(set) var isHardened = false
   /// The worker nodes and their allowed identities (none once removed). All other members are control nodes.
   public internal(set) var workers: [NodeName: WorkerGrant] = [:]

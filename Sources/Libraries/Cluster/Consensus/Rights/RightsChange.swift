@@ -61,13 +61,6 @@ public enum RightsChange: Hashable, Sendable {
 }
 
 extension ControlState {
-  /// The state as it will be once the log has `harden(true)`.
-  public var hardened: ControlState {
-    var state = self
-    state.rights.isHardened = true
-    return state
-  }
-
   mutating func changeRights(_ change: RightsChange, at index: LogIndex) -> Outcome {
     let before = rights
     switch change {

@@ -61,7 +61,7 @@ public struct ExposurePlan: Sendable {
     change.remarks += policies.remarks
   }
 
-  /// A new ServiceEntry goes in the gateways' namespace, where a hardened cluster allows loopback endpoints. One that is stored
+  /// A new ServiceEntry goes in the gateways' namespace, which needs no permission for loopback endpoints. One that is stored
   /// in the host's namespace stays there, since that namespace's DestinationRules apply to it.
   private mutating func addEntry(of exposure: Exposure) {
     let entries = [exposure.namespace, GatewayDefinition.defaultNamespace].compactMap(exposure.entry)

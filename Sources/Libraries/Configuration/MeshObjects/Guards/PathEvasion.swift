@@ -1,21 +1,11 @@
 import SnapshotModel
 
 /// A path rule that clients can bypass, because the application normalises some paths differently from the policy.
-public struct PathEvasion: Sendable {
+struct PathEvasion: Sendable {
   let path: FieldPath
   /// The reason, phrased as a single clause.
-  public let reason: String
-  public let remedy: String
-  /// Whether path normalisation can prevent the evasion. False if only `;` remains, which no mesh setting strips.
-  public let isClosedByNormalization: Bool
-
-  /// Returns the first path rule that can be bypassed in each enforced AuthorizationPolicy.
-  ///
-  /// - Parameter settings: the mesh's ConfigMap.
-  public static func all(in objects: [MeshObject], settings: MeshObject?) -> [(key: ObjectKey, evasion: PathEvasion)] {
-    let mode: PathNormalizationMode = MeshConfiguration.of(settings)?.pathNormalization ?? .byDefault
-    return objects.compactMap { object in PathEvasion(object, under: mode).map { (object.key, $0) } }
-  }
+  let reason: String
+  let remedy: String
 
   init?(_ object: MeshObject, under mode: PathNormalizationMode) {
     guard case .authorizationPolicy(let policy) = object.spec, policy.action != .audit, !PolicyRules.isDryRun(object.meta)
@@ -31,7 +21,8 @@ public struct PathEvasion: Sendable {
       reason =
         "a client can \(keepsOut ? "evade the rule for" : "reach other paths through") '\(value)' with "
         + "\(spellings.joined(separator: " or ")) in the path, if the application normalises more than the mesh"
-      isClosedByNormalization = mode != .decodeAndMergeSlashes && spellings.count > 1
+      // No setting of the mesh strips `;`.
+      let isClosedByNormalization: Bool = mode != .decodeAndMergeSlashes && spellings.count > 1
       let exact: String = "where the application drops ';' parameters, as Tomcat does, allow only exact paths"
       remedy =
         isClosedByNormalization

@@ -21,13 +21,13 @@ public struct HostUse: Sendable, Hashable {
   public let target: String
   public let path: FieldPath
 
-  /// The cluster file key that permits this kind of host access.
-  public var right: String {
+  /// The permission that covers this use.
+  public func permission(in namespace: String) -> HostPermission {
     switch kind {
-    case .file: "fileRoots"
-    case .socket: "socketRoots"
-    case .script: "scriptNamespaces"
-    case .endpoint, .localPort, .anyAddress: "localEndpointNamespaces"
+    case .file: HostPermission(.fileRoots, in: namespace, path: target)
+    case .socket: HostPermission(.socketRoots, in: namespace, path: target)
+    case .script: HostPermission(.scriptNamespaces, in: namespace)
+    case .endpoint, .localPort, .anyAddress: HostPermission(.localEndpointNamespaces, in: namespace)
     }
   }
 
@@ -50,8 +50,24 @@ public struct HostUse: Sendable, Hashable {
   }
 
   /// Returns the cluster file entry that would permit exactly this access.
-  public func grant(in namespace: String) -> String {
-    "\"\(right)\": [\(JSONText.quoted(kind == .file || kind == .socket ? target : namespace))]"
+  public func grant(in namespace: String) -> String { permission(in: namespace).grant }
+}
+
+extension HostPermission {
+  /// The entry of the cluster file that permits the same.
+  public var grant: String {
+    "\"\(setting.rawValue)\": [\(JSONText.quoted(setting == .fileRoots || setting == .socketRoots ? path : namespace))]"
+  }
+
+  /// What it permits, phrased to follow "may".
+  public var act: String {
+    let shown = path.prefix(ConfigLimits.shownPathBytesMax)
+    return switch setting {
+    case .fileRoots: "read the file \(shown)"
+    case .socketRoots: "use the socket \(shown)"
+    case .scriptNamespaces: "run Lua scripts inside the node"
+    case .localEndpointNamespaces: "have endpoints that lead to a node's own host"
+    }
   }
 }
 
@@ -72,12 +88,8 @@ extension HostConfinement {
   ///
   /// - Parameter nodeAddresses: the nodes' own addresses, which also count as local endpoints.
   public func allow(_ use: HostUse, in namespace: String, nodeAddresses: Set<[UInt8]> = []) -> Bool {
-    guard confines(namespace) else { return true }
     switch use.kind {
-    case .file: return use.target.hasPrefix("/") && grants.fileRoots.place(of: use.target, for: namespace) != nil
-    case .socket: return grants.socketRoots.place(of: use.target, for: namespace) != nil
-    case .script: return allowsScripts(in: namespace)
-    case .localPort: return allowsLocalEndpoints(in: namespace)
+    case .file, .socket, .script, .localPort: return allows(use.permission(in: namespace))
     case .anyAddress: return true
     case .endpoint:
       if allowsLocalEndpoints(in: namespace) { return true }
@@ -96,20 +108,18 @@ extension HostConfinement {
   public func findings(
     of changeSet: ChangeSet, over current: ConfigurationIndex, nodeAddresses: Set<[UInt8]>, node: String
   ) -> [Finding] {
-    guard confinesAny else { return [] }
     let key = MeshConfiguration.key
     let rules = under(meshSettings: changeSet.objects.first { $0.key == key } ?? current[key]?.object)
-    let found = changeSet.objects.filter { confines($0.key.namespace) }.flatMap { object -> [Finding] in
+    let found = changeSet.objects.flatMap { object -> [Finding] in
       let namespace = object.key.namespace
       let place = changeSet.places[object.key]
       let refused = object.hostUses.filter { !rules.allow($0, in: namespace, nodeAddresses: nodeAddresses) }
       return refused.prefix(ConfigLimits.findingsMax).map { use in
-        let whose = isHardened ? "in a hardened cluster" : "in the namespace of a team"
         let instead = use.kind == .file && object.extensionFilters.isEmpty ? "name a Secret by credentialName, or " : ""
         return Finding(
           severity: current[object.key]?.object == object ? .warning : .error, code: Finding.Code.hostAccess,
           source: place?.source ?? "", position: place?.document.position(of: use.path), object: object.key.description,
-          path: use.path, reason: "\(use.act); \(whose) that needs \(use.right)",
+          path: use.path, reason: "\(use.act); that needs \(use.permission(in: namespace).setting.rawValue)",
           hint: use.rewriting
             ?? "\(instead)have \(use.grant(in: namespace)) added to the cluster file of every node (\(node) lacks it)")
       }

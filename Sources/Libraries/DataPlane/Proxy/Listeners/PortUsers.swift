@@ -2,7 +2,7 @@ import Glibc
 import Networking
 import Primitives
 
-/// The OS users who may connect to ports that confer a workload's identity. Only hardened clusters restrict them.
+/// The OS users who may connect to ports that confer a workload's identity.
 public struct PortUsers: Sendable {
   public struct Workload: Sendable {
     /// nil admits every user.
@@ -60,15 +60,6 @@ final class PortUserCheck {
     state.portUsers?.denied(denial)
     if port.isPlainHTTP { Self.respond(denial, on: socket) }
     return false
-  }
-
-  /// Whether a connection that was accepted before the cluster was hardened belongs to a disallowed user.
-  func isForeign(_ caller: DownstreamConnectionInfo, in state: ServingState) -> Bool {
-    guard let users = caller.port.users, let owner = owners.owner(ofClient: caller.address, connectedTo: caller.localAddress),
-      !users.contains(owner)
-    else { return false }
-    state.portUsers?.denied(Self.denial(of: owner, on: caller.port))
-    return true
   }
 
   private static func denial(of user: uid_t, on port: ListeningPort) -> DeniedAction {

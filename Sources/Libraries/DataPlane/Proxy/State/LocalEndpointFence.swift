@@ -8,11 +8,11 @@ import Traffic
 struct LocalEndpointFence: Sendable {
   static let refusal = ProxyError.ConnectFailure.notGranted("localEndpointNamespaces")
 
-  /// Parallel to the snapshot's services; empty while no object is confined.
+  /// Parallel to the snapshot's services.
   private let isFenced: [Bool]
 
-  init(_ snapshot: MeshSnapshot, _ rules: HostConfinement) {
-    isFenced = rules.confinesAny ? snapshot.services.map { !rules.allowsLocalEndpoints(in: $0.namespace) } : []
+  init(_ snapshot: MeshSnapshot, _ rules: HostConfinement?) {
+    isFenced = snapshot.services.map { rules?.allowsLocalEndpoints(in: $0.namespace) == false }
   }
 
   func holds(for service: Int?) -> Bool { service.map { isFenced.indices.contains($0) && isFenced[$0] } ?? false }

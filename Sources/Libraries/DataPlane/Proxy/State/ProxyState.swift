@@ -17,7 +17,8 @@ public struct ProxyState: Sendable {
   public var transparentWorkloads: Set<String>
   /// The socket ownership of host-network workloads whose undeclared ports are captured, by `namespace/name`.
   public var socketOwners: [String: SocketOwnership] = [:]
-  public var confinement: HostConfinement
+  /// nil: every service may have local endpoints.
+  public var confinement: HostConfinement?
   /// nil: every user of the host may call through the ports of every workload.
   public var portUsers: PortUsers?
   /// By team, the bytes that its plug-ins and scripts may use together.
@@ -30,7 +31,7 @@ public struct ProxyState: Sendable {
     snapshot: MeshSnapshot, listeners: [ProxyListener] = [], identities: ProxyIdentities = ProxyIdentities(),
     keySets: [TokenRule.KeySource: JSONWebKeySet] = [:], options: ProxyOptions = ProxyOptions(),
     challenges: [GatewayChallenge] = [],
-    transparentWorkloads: Set<String> = [], confinement: HostConfinement = HostConfinement(), portUsers: PortUsers? = nil
+    transparentWorkloads: Set<String> = [], confinement: HostConfinement? = nil, portUsers: PortUsers? = nil
   ) {
     self.portUsers = portUsers
     self.confinement = confinement

@@ -104,7 +104,6 @@ final class Worker: TurnHandler {
     listeners.resolve(in: new)
     // Connections can outlive the listener that accepted them.
     for connection in connections.all where connection.caller.port.isDraining { connection.caller.port.resolve(in: new) }
-    if old.portUsers == nil, new.portUsers != nil { connections.close { listeners.userCheck.isForeign($0, in: new) } }
     connections.adopt(new)
     if !connections.isEmpty, new.policyNumber != old.policyNumber || new.snapshot.revision != old.snapshot.revision {
       // Check again later: requests that were skipped because a response seemed imminent should have it by then.

@@ -13,7 +13,6 @@ package struct InspectionAnswers: Sendable {
   let actorDirectory: ActorDirectory
   let gatewayProbe: GatewayProbe
   let healthFailures: HealthFailures
-  let nodeFindings: NodeFindings
   let nodeInspection: NodeInspection
   let requestExplainer: RequestExplainer
 
@@ -27,8 +26,6 @@ package struct InspectionAnswers: Sendable {
       case .keySets:
         let names = try JSONDecoder().decode([String].self, from: Data(question))
         return try Self.encoded(Reply(answer: await PeerKeySets(names, of: snapshots)))
-      case .hardening: return try Self.encoded(Reply(answer: await nodeFindings.all()))
-      case .isHardened: return try Self.encoded(Reply(answer: await nodeInspection.servesHardened))
       case .healthFailures: return try Self.encoded(Reply(answer: await healthFailures.own()))
       case .actors: return try Self.encoded(Reply(answer: await actorDirectory.own()))
       case .probe:
@@ -37,7 +34,7 @@ package struct InspectionAnswers: Sendable {
       case .trustDomain:
         let asked: DomainRenaming.Question = try JSONDecoder().decode(DomainRenaming.Question.self, from: Data(question))
         return try Self.encoded(Reply(answer: await nodeInspection.servesDomain(asked, on: nodeName)))
-      case nil: throw AdminFailure(code: .notFound, message: "node \(nodeName) is of an earlier version; ask on its host")
+      case nil: throw AdminFailure(code: .notFound, message: "node \(nodeName) is of another version; ask on its host")
       }
     } catch {
       return try Self.encoded(Reply<Bool>(failure: AdminFailure(error)))

@@ -11,7 +11,7 @@ import Transport
 /// socket's JSON format, which every version reads.
 public struct NodeInspection: Sendable {
   enum Subject: String {
-    case explain, reachablePorts, keySets, hardening, isHardened, trustDomain, healthFailures, probe, actors
+    case explain, reachablePorts, keySets, trustDomain, healthFailures, probe, actors
   }
 
   struct Reply<Answer: Codable>: Codable {
@@ -31,14 +31,6 @@ public struct NodeInspection: Sendable {
 
   func keySets(_ names: [String], on other: NodeName) async throws -> PeerKeySets {
     try await ask(other, .keySets, Array(JSONEncoder().encode(names)))
-  }
-
-  func hardeningFindings(on other: NodeName) async throws -> [HardeningFinding] {
-    try await ask(other, .hardening, [], within: HardeningLimits.answerTime)
-  }
-
-  func servesHardened(on other: NodeName) async throws -> Bool {
-    other == cluster.local.name ? await servesHardened : try await ask(other, .isHardened, [])
   }
 
   func servesDomain(_ question: DomainRenaming.Question, on other: NodeName) async throws -> Bool {
@@ -102,8 +94,6 @@ public struct NodeInspection: Sendable {
     guard let answer = reply.answer else { throw reply.failure ?? AdminFailure(code: .internal, message: "an empty answer") }
     return answer
   }
-
-  var servesHardened: Bool { get async { await snapshots.serving?.isHardened ?? false } }
 
   func ownReachablePorts() async -> [ReachablePort] {
     await (snapshots.serving?.reachablePorts(.ofThisHost) ?? []).map { port in

@@ -2,6 +2,7 @@ import AdminProtocol
 import Cluster
 import Consensus
 import FeatureSupport
+import KubernetesAPI
 import MeshActors
 import Primitives
 
@@ -10,7 +11,6 @@ struct Kubeconfigs {
   let cluster: ClusterRuntime
   let configurationClient: ConfigurationClient
   let clock: WallClock
-  let nodeControl: any NodeControl
 
   private var rights: Rights { cluster.view.control.rights }
 
@@ -53,24 +53,10 @@ struct Kubeconfigs {
     try await log.eventually("the change to reach this node") { isApplied($0.control.rights) }
   }
 
-  func findings() async -> [HardeningFinding] {
-    guard !rights.isHardened else { return [] }
-    let remedy = "mesh-node cluster kubeconfig --record"
-    var found = await nodeControl.unrecordedKubernetesUsers.map {
-      HardeningFinding(.stops, subject: "kubeconfig of \($0)", reason: "it is in use and is not recorded", remedy: remedy)
-    }
-    if (try? await nodeControl.kubernetesAddress(opening: false)) != nil {
-      found.append(
-        HardeningFinding(
-          .closes, subject: "Kubernetes API",
-          reason:
-            "kubeconfigs that `cluster kubeconfig list` does not show, such as those of earlier releases, work and cannot be revoked",
-          remedy: remedy))
-    }
-    if rights.kubeconfigs.contains(where: { $0.role == "canary" && $0.namespaces.isEmpty && !$0.isRevoked }) {
-      found.append(
-        HardeningFinding(.closes, subject: "role canary", reason: "it writes into istio-system and the root namespace"))
-    }
-    return found
+  /// Ends the unrecorded kubeconfigs that a new one for this user replaces. Returns whether such could exist.
+  func endUnrecorded(of user: APIUser) async throws -> Bool {
+    guard UnrecordedKubeconfigs(in: cluster.view.control).accepts(user) else { return false }
+    return try await configurationClient.write(
+      UnrecordedKubeconfigs.ending(of: user), author: cluster.local.name.string, deadline: .now + ControlLog.timeout)
   }
 }

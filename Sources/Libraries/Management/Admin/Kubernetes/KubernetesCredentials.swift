@@ -22,8 +22,8 @@ struct KubernetesCredentials {
 
   private var rights: Rights { cluster.view.control.rights }
 
-  /// Issues a client certificate for the public key in the request. A request with an `id` renews that recorded kubeconfig; any
-  /// other gets a record if `record` writes one.
+  /// Issues a client certificate for the public key in the request. A request with an `id` renews that recorded kubeconfig; a
+  /// new kubeconfig gets a record.
   func grant(_ request: KubernetesAccessRequest) async throws -> KubernetesAccess {
     guard let client else {
       throw AdminFailure.invalid("certificates are issued through the admin socket only")
@@ -48,7 +48,15 @@ struct KubernetesCredentials {
     }
     var record = renewed
     var warning = String?.none
-    if renewed == nil { (record, warning) = try await self.record(user, in: namespaces, request, client) }
+    if renewed == nil, let isEmbedded = request.isEmbedded {
+      record = try await self.record(user, in: namespaces, lifetimeSeconds: isEmbedded ? request.lifetimeSeconds : nil)
+      if namespaces.isEmpty, try await kubeconfigs.endUnrecorded(of: user) {
+        warning = "if \(user.name) has a kubeconfig with the same rights that the cluster has not recorded, it works no more"
+      }
+    }
+    guard record != nil || (namespaces.isEmpty && UnrecordedKubeconfigs(in: cluster.view.control).accepts(user)) else {
+      throw denial("use a kubeconfig without a record", needs: "a recorded one", "run: mesh-node cluster kubeconfig", client)
+    }
     let credential = record.map { APICredential.recorded(id: $0.id) } ?? .unrecorded(user)
     let chain = try nodeCA.issue(
       to: key, subject: .client(urn: credential.urn), now: clock.seconds, lifetime: .seconds(request.lifetimeSeconds))
@@ -76,36 +84,18 @@ struct KubernetesCredentials {
     return ["node": settings.name.string]
   }
 
-  /// Records a new kubeconfig in the Raft log, so that it can be revoked. Returns no record if none is called for, and a
-  /// warning instead of the record if an optional one could not be written.
+  /// Records a new kubeconfig in the Raft log, so that it can be revoked.
   ///
-  /// A cluster that is not hardened issues kubeconfigs without a quorum too, so it writes the first record only on request.
-  private func record(_ user: APIUser, in namespaces: [DNSLabel], _ request: KubernetesAccessRequest, _ client: AuditedClient)
-    async throws -> (KubeconfigRecord?, warning: String?)
-  {
-    let isRequired = rights.isHardened || !namespaces.isEmpty || request.needsRecord == true
-    let usesRightsAlready = rights != Rights()
-    guard isRequired || usesRightsAlready else { return (nil, nil) }
-    // Older clients do not send `isEmbedded`, and expect a kubeconfig without a record.
-    guard let isEmbedded = request.isEmbedded else {
-      guard isRequired else { return (nil, nil) }
-      throw denial("use a kubeconfig without a record", needs: "a recorded one", "run: mesh-node cluster kubeconfig", client)
-    }
+  /// - Parameter lifetimeSeconds: nil for a kubeconfig that fetches its certificates.
+  private func record(_ user: APIUser, in namespaces: [DNSLabel], lifetimeSeconds: Int64?) async throws -> KubeconfigRecord {
     let now = clock.milliseconds()
     let record = KubeconfigRecord(
       id: hexString(secureRandom(count: 8)), user: user.name, role: user.role.rawValue, readsSecrets: user.readsSecrets,
-      namespaces: namespaces, node: settings.name, createdAt: now,
-      expiresAt: isEmbedded ? now + UInt64(request.lifetimeSeconds) * 1000 : nil)
+      namespaces: namespaces, node: settings.name, createdAt: now, expiresAt: lifetimeSeconds.map { now + UInt64($0) * 1000 })
     // Records without an embedded certificate never expire, so reuse an identical one.
-    if !isEmbedded, let known = rights.kubeconfigs.first(where: record.isAlike) { return (known, nil) }
-    do {
-      try await kubeconfigs.commit(.recordKubeconfig(record, confining: user.role != .viewer)) {
-        $0.kubeconfig(record.id) != nil
-      }
-      return (record, nil)
-    } catch  where !isRequired {
-      return (nil, "this kubeconfig is not recorded, so it cannot be revoked and ends with hardening: \(AdminFailure(error))")
-    }
+    if lifetimeSeconds == nil, let known = rights.kubeconfigs.first(where: record.isAlike) { return known }
+    try await kubeconfigs.commit(.recordKubeconfig(record, confining: user.role != .viewer)) { $0.kubeconfig(record.id) != nil }
+    return record
   }
 
   private func renewable(_ id: String, _ client: AuditedClient) throws -> KubeconfigRecord {

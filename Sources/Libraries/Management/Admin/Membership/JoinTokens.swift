@@ -35,19 +35,16 @@ struct JoinTokens {
     let revoked = grant == nil ? [] : try await workerNodes.prepare()
     let view = cluster.view
     var token = nodeControl.newToken(contacts: contacts(view), decided: view.control.settings)
-    var terms: TokenTerms?
-    if view.control.rights.demandsSignatures {
-      try await log.eventually("the key of the Secrets") { _ in cluster.secrets.isShared }
-      terms = token.sign(sealingWith: cluster.secrets, grant: grant, node: name)
-    }
+    try await log.eventually("the key of the Secrets") { _ in cluster.secrets.isShared }
+    let terms: TokenTerms = token.sign(sealingWith: cluster.secrets, grant: grant, node: name)
     // A node that joins with a token has no join secret, from which the first gossip key is derived.
     if view.control.gossipKeys.isEmpty { try await gossipKeys.rotate() }
     let now = clock.milliseconds()
     // A signed token is verified by its terms, so the log gets random bytes instead of its key.
     let record = JoinToken(
-      id: token.id, verifier: terms == nil ? token.key : secureRandom(count: JoinToken.verifierBytes), createdAt: now,
+      id: token.id, verifier: secureRandom(count: JoinToken.verifierBytes), createdAt: now,
       expiresAt: now + request.ttlSeconds * 1000, uses: request.uses, author: cluster.local.name.string)
-    try await log.commit(terms.map { .changeRights(.createToken(record, $0)) } ?? .createToken(record))
+    try await log.commit(.changeRights(.createToken(record, terms)))
     return TokenReply(
       id: "\(token.id)", token: token.text, expires: UTCTime.text(milliseconds: record.expiresAt),
       revoked: revoked.isEmpty ? nil : revoked.map { "\($0)" })

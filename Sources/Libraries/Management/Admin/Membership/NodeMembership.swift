@@ -109,7 +109,6 @@ struct NodeMembership {
     let nodesNotRenewed = try await remove(name)
     let rights = cluster.view.control.rights
     var forgotten = "\(name) is forgotten; it may come back as a new node with a \(rights.isWorker(name) ? "worker " : "")token"
-    if !rights.isWorker(name), !rights.isHardened { forgotten += ", or with the join secret if all cluster files list it" }
     if !nodesNotRenewed.isEmpty {
       forgotten +=
         "\nwarning: \(nodesNotRenewed.map(\.string).joined(separator: ", ")) still had certificates that \(name) signed; "

@@ -138,10 +138,9 @@ extension AdminHandler where Node == NodeServices {
     AdminHandler(AdminAPI.useAuthority) { try await $0.node.caSelection(for: $0.client).useAuthority($1) }
       .audited(as: "change-authority")
       .onlyControlNodes(may: "change the cluster's CA"),
-    AdminHandler(AdminAPI.hardening) { await $0.node.clusterHardening.report($0.query) }.afterCatchUp(),
-    AdminHandler(AdminAPI.harden) { try await $0.node.clusterHardening.set(hardened: true) }.audited(as: "harden"),
-    AdminHandler(AdminAPI.undoHardening) { try await $0.node.clusterHardening.set(hardened: false) }
-      .audited(as: "undo-hardening"),
+    AdminHandler(AdminAPI.revokePermission) { try await $0.node.permissionRevocation.revoke($1) }
+      .audited(as: "revoke-permission")
+      .onlyControlNodes(may: "revoke permissions"),
   ]
 
   private static let process: [AdminHandler] = [

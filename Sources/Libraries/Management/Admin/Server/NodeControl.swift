@@ -15,8 +15,6 @@ public protocol NodeControl: Sendable {
   var nodeAuthorities: [Certificate] { get }
   /// True while the node waits for the workloads of the process that it replaces.
   var isResuming: Bool { get async }
-  /// Users who have come to the Kubernetes API with a kubeconfig that is not recorded.
-  var unrecordedKubernetesUsers: [String] { get async }
   var recentLog: String { get }
 
   /// The first part of `/metrics`.

@@ -98,7 +98,7 @@ extension NodeServices {
   package var inspectionAnswers: InspectionAnswers {
     InspectionAnswers(
       nodeName: name, snapshots: snapshots, actorDirectory: actorDirectory, gatewayProbe: gatewayProbe,
-      healthFailures: healthFailures, nodeFindings: nodeFindings, nodeInspection: nodeInspection,
+      healthFailures: healthFailures, nodeInspection: nodeInspection,
       requestExplainer: requestExplainer)
   }
 
@@ -135,26 +135,10 @@ extension NodeServices {
 
   var gatewayProbe: GatewayProbe { GatewayProbe(node: self) }
 
-  // MARK: Hardening
-
-  var clusterHardening: ClusterHardening {
-    ClusterHardening(cluster: cluster, nodeFindings: nodeFindings, nodeInspection: nodeInspection)
-  }
-
-  var joinFindings: JoinFindings { JoinFindings(cluster: cluster, clock: clock) }
-
-  var nodeFindings: NodeFindings {
-    NodeFindings(
-      cluster: cluster, features: features, joinFindings: joinFindings, kubeconfigs: kubeconfigs,
-      objectFindings: objectFindings, userFindings: userFindings)
-  }
-
-  var objectFindings: ObjectFindings { ObjectFindings(settings: settings, proxy: proxy, confinement: features.confinement) }
-
   // MARK: Kubernetes
 
   var kubeconfigs: Kubeconfigs {
-    Kubeconfigs(cluster: cluster, configurationClient: configuration, clock: clock, nodeControl: control)
+    Kubeconfigs(cluster: cluster, configurationClient: configuration, clock: clock)
   }
 
   func kubernetesCredentials(for client: AuditedClient?) -> KubernetesCredentials {
@@ -166,6 +150,8 @@ extension NodeServices {
   var teamNamespaces: TeamNamespaces { TeamNamespaces(cluster: cluster, settings: settings, confinement: features.confinement) }
 
   // MARK: Membership
+
+  var permissionRevocation: PermissionRevocation { PermissionRevocation(cluster: cluster, configurationClient: configuration) }
 
   func caSelection(for client: AuditedClient?) -> CASelection {
     CASelection(cluster: cluster, nodeCA: authority, clock: clock, changes: configurationChanges(for: client))

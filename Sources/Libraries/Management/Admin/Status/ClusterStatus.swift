@@ -140,7 +140,7 @@ struct ClusterStatus {
       xdsClients: await node.xds.status,
       movingAddresses: node.features.gatewayVIPs.holdings(in: view),
       nodeClass: nodeClass(of: node.name, view), allow: grant(of: node.name, view),
-      hardened: view.control.rights.isHardened, replacedProcesses: node.replacedProcessFeed.processes,
+      replacedProcesses: node.replacedProcessFeed.processes,
       floatingAddresses: serving?.floatingHolders,
       stoppedUnits: node.features.attachedUnits.withoutProcesses(besides: serving?.stoppedUnits ?? []).map {
         StoppedUnitInfo(unit: $0.unit, ports: $0.ports, closedPorts: $0.closedPorts)

@@ -24,20 +24,6 @@ package struct ListeningSockets {
     return sockets
   }
 
-  /// The users that have a connection to each of these addresses, or nil if the kernel does not tell.
-  static func clients(of servers: Set<SocketAddress>) -> [SocketAddress: Set<uid_t>]? {
-    guard let connections = OpenConnection.all else { return nil }
-    var users: [SocketAddress: Set<uid_t>] = [:]
-    for connection in connections {
-      let host: IPAddress = connection.remoteAddress
-      let called = SocketAddress.ip(host, port: connection.remotePort)
-      let everywhere = SocketAddress.ip(host.isV6 ? .v6(high: 0, low: 0) : .any, port: connection.remotePort)
-      let places = host.isLoopback || host == connection.localAddress ? [called, everywhere] : [called]
-      if let server = places.first(where: servers.contains) { users[server, default: []].insert(connection.user) }
-    }
-    return users
-  }
-
   /// The users that would get a connection to the address.
   func owners(at address: IPAddress, port: UInt16) -> Set<uid_t> {
     Self.places(serving: address).lazy.compactMap { listeners[.ip($0, port: port)] }.first ?? []

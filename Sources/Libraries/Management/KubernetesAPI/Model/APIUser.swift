@@ -105,7 +105,7 @@ public struct APIUser: Hashable, Sendable {
     let namespace = resource.isNamespaced ? object.namespace : ""
     guard isTeam else {
       guard !Verb.reading.contains(verb), !mayChange(namespace) else { return nil }
-      return Self.needsAdmin("in a hardened cluster the role canary writes nothing in \(namespace)")
+      return Self.needsAdmin("the role canary writes nothing in \(namespace)")
     }
     let isOwnNamespace = resource.configurationKind == .namespace && verb == .get && mayChange(object.name)
     if isOwnNamespace || mayChange(namespace) { return nil }

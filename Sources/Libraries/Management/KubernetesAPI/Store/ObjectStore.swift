@@ -16,7 +16,7 @@ actor ObjectStore {
   private var nextWatcher = 0
   private var followers: [Task<Void, Never>] = []
   /// The rights against which all open watches were last authorized.
-  private var authorizedRights = Rights()
+  private var authorizedRights: (Rights, UnrecordedKubeconfigs)?
   private var eviction: Task<Void, Never>?
 
   /// The objects of a resource, with the mesh state from which they were read.
@@ -184,27 +184,26 @@ actor ObjectStore {
   }
 
   private func refusal(of watcher: Watcher) -> StatusError? {
-    do { _ = try watcher.credential.user(in: mesh.control.rights) } catch {
+    do { _ = try watcher.credential.user(in: mesh.control) } catch {
       return StatusError(.unauthorized, error.description)
     }
     return nil
   }
 
   private func endRevokedWatches() {
-    guard mesh.control.rights != authorizedRights else { return }
-    authorizedRights = mesh.control.rights
+    let rights = (mesh.control.rights, UnrecordedKubeconfigs(in: mesh.control))
+    if let authorizedRights, authorizedRights == rights { return }
+    authorizedRights = rights
     endWatches(by: refusal)
   }
 
   /// Confirms contact with the leader, since a partitioned node would miss revocations.
   private func confirmWatches() async {
     while (try? await Task.sleep(for: KubernetesLimits.confirmationInterval)) != nil {
-      let rights = mesh.control.rights
-      guard watchers.values.lazy.flatMap(\.values).contains(where: { $0.user.needsQuorum(rights) }) else { continue }
       do { try await node.catchUp(within: KubernetesLimits.confirmationTimeout) } catch {
         if Task.isCancelled { return }
         let refusal = StatusError.unconfirmed(at: mesh.local.name)
-        endWatches { $0.user.needsQuorum(rights) ? refusal : nil }
+        endWatches { _ in refusal }
       }
     }
   }

@@ -9,9 +9,9 @@ public struct KubernetesAccessRequest: Codable, Sendable {
   public var lifetimeSeconds: Int64
   /// False for a renewal, which does not undo `kubeconfig --off`.
   public var opensPort: Bool
-  /// Whether the certificate is embedded in the kubeconfig. Nil, as from older clients, requests an unrecorded one.
+  /// Whether the certificate is embedded in the kubeconfig. Nil for a renewal.
   public var isEmbedded: Bool?
-  /// Requires the kubeconfig to be recorded, even in a cluster that stores no rights yet; otherwise the request fails.
+  /// Only nodes of 0.6.0 read this, because they record a kubeconfig on request.
   public var needsRecord: Bool?
   /// The id of the recorded kubeconfig to renew. Its user and rights are reused.
   public var id: String?

@@ -158,7 +158,8 @@ public struct NodeStatus: Codable, Sendable, Hashable {
   /// As in `MemberInfo`.
   public var nodeClass: String
   public var allow: [String]?
-  public var hardened: Bool
+  /// The commands of 0.6.0 cannot read a status without this key.
+  private var hardened: Bool = true
   /// The oldest first.
   public var replacedProcesses: [ReplacedProcessInfo]
   /// By floating address, the node that holds it.
@@ -177,7 +178,7 @@ public struct NodeStatus: Codable, Sendable, Hashable {
     members: MemberCount, stoppedNodes: [String], unseenNodes: [String], waitingFor: [String]? = nil,
     listeners: [ListenerInfo], certificates: [CertificateInfo], requests: RequestCount, links: [LinkInfo],
     notEnforced: [String], openGuards: [String], xdsClients: [XDSClientStatus],
-    movingAddresses: [VIPOwnership], nodeClass: String, allow: [String]? = nil, hardened: Bool,
+    movingAddresses: [VIPOwnership], nodeClass: String, allow: [String]? = nil,
     replacedProcesses: [ReplacedProcessInfo], floatingAddresses: [String: String]? = nil,
     stoppedUnits: [StoppedUnitInfo], leftoverConnections: Int, unitsToRestart: [String]
   ) {
@@ -210,7 +211,6 @@ public struct NodeStatus: Codable, Sendable, Hashable {
     self.movingAddresses = movingAddresses
     self.nodeClass = nodeClass
     self.allow = allow
-    self.hardened = hardened
     self.replacedProcesses = replacedProcesses
     self.floatingAddresses = floatingAddresses
     self.stoppedUnits = stoppedUnits

@@ -60,7 +60,7 @@ public struct WorkloadRequest: Codable, Sendable, Hashable {
   public var hostCapture: HostCaptureRequest?
   /// The user id of the application, where it is not that of the process that registers it.
   public var user: UInt32?
-  /// Additional users, or all users, who may make calls with the workload's identity in a hardened cluster.
+  /// Additional users, or all users, who may make calls with the workload's identity.
   public var allowedUsers: [UInt32]?
   public var anyUser: Bool?
   /// Local ports that the node opens for the workload, each forwarding to a host and port in the mesh.

@@ -60,9 +60,6 @@ extension Command {
         "before default deny, give operators an identity: mesh-node policy allow \(surveyor.namespace)/operator --everywhere --dry-run"
       )
     }
-    if format == .table, (try? surveyor.client.call(AdminAPI.status))?.hardened == false {
-      Terminal.line("the cluster is not hardened; when all hosts are adopted, see what is open: mesh-node cluster harden")
-    }
     return .done
   }
 }

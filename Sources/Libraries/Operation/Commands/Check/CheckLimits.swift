@@ -12,6 +12,4 @@ enum CheckLimits {
   static let diskMebibytesMin = 1
   /// Room for the largest configuration with its log and snapshot.
   static let diskMebibytesAdvised = 1_024
-  /// The most hardening findings that `check` lists in its one line; `harden` shows all.
-  static let openFindingsShown = 3
 }

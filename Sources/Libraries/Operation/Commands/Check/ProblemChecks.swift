@@ -59,6 +59,7 @@ enum ProblemChecks {
   private static func area(of code: Problem.Code) -> CheckResult.Area {
     switch code {
     case .clockSkew: .clock
+    case .migratedPermission: .rights
     case .gossipFailure: .peers
     case .attachedContainer, .openPort: .ports
     case .captureBlocked, .clientAddress: .firewall

@@ -189,7 +189,7 @@ public enum ExitStatus: Int32, Sendable, CaseIterable {
     case .departed: "start: the node has left the cluster"
     case .noVerdict: "rollout with --wait: the wait has ended without a verdict"
     case .needsOperator: "start under systemd: the node has failed, and trying again cannot help"
-    case .found: "analyze, policy check and cluster harden: a problem was found"
+    case .found: "analyze and policy check: a problem was found"
     }
   }
 

@@ -8,7 +8,7 @@ struct ParentCommand: Sendable {
 enum CommandTree {
   static let parents: [ParentCommand] = [
     ParentCommand(name: "node", summary: "drain, reload or remove a node"),
-    ParentCommand(name: "cluster", summary: "back up, restore, harden or diagnose the cluster"),
+    ParentCommand(name: "cluster", summary: "back up, restore or diagnose the cluster"),
     ParentCommand(name: "cert", summary: "list certificates, keep one in files, or change the CA"),
     ParentCommand(name: "workload", summary: "list and withdraw workloads, and prepare a host for them"),
   ]
@@ -27,7 +27,7 @@ enum CommandTree {
   private static let nested: [[Command]] = [
     place([.drain, .undrain, .maintenance, .reload, .leave, .forget, .grant, .cleanFirewall], under: "node"),
     place([.initialize, .kubeconfig, .export, .diagnose, .backup, .restore, .recoverQuorum], under: "cluster"),
-    place([.harden, .rotateJoinSecret, .rotateGossipKey], under: "cluster"),
+    place([.rotateJoinSecret, .rotateGossipKey, .revokePermission], under: "cluster"),
     [.certificates.under("cert", as: "list"), .authority.under("cert"), .keepCertificate.under("cert", as: "keep")],
     [.workloads.under("workload", as: "list")],
     place([.withdraw, .grantUser, .floatingAddress, .containerRuntime], under: "workload"),

@@ -9,9 +9,12 @@ enum Hints {
     .rotateJoinSecret, .maintenance,
   ]
 
+  private static let alwaysHardened: String = "leave it out, because every cluster is hardened"
+
   static func refusal(ofCommand word: String, under parent: ParentCommand?) -> String {
     let shown = Terminal.clean(word)
     guard let parent else { return "there is no command '\(shown)'" + (answer(toCommand: word).map { "; \($0)" } ?? "") }
+    if parent.name == "cluster", word == "harden" { return "there is no command 'cluster harden'; \(alwaysHardened)" }
     let meant = CommandTree.command(named: word) ?? CommandTree.command(spelled: word)?.command
     let elsewhere = meant.map { "did you mean: mesh-node \($0.path)" }
     let choice = "expected \(alternatives(CommandTree.children(of: parent.name).map(\.lastWord)))"
@@ -45,6 +48,7 @@ enum Hints {
       "mesh-node members, services and workload list show these, and mesh-node get lists the configuration"
     case "member", "cluster-info", "check-inject", "info", "health":
       "use mesh-node members for the cluster, and mesh-node status for one node"
+    case "harden": alwaysHardened
     case "secrets": "mesh-node get secrets lists them, and mesh-node secret create makes one"
     case "diff": "use mesh-node apply --dry-run -f FILE, which exits with 0 even if it finds differences"
     case "undo", "revert": "mesh-node history lists the revisions to which you can roll back"
@@ -77,6 +81,8 @@ enum Hints {
     case "context", "kubeconfig", "cluster", "server": "specify the cluster file with --config, and a node with --node"
     case "jsonpath", "template", "go-template", "custom-columns", "field-selector", "sort-by":
       "take what you need from -o json"
+    case "hardened": alwaysHardened
+    case "record": "leave it out; the cluster records every kubeconfig and every change"
     case "detailed-exit-code": "leave it out; rollout --wait always exits with 4 if the release has no verdict"
     default: nil
     }

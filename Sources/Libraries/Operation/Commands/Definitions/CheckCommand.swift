@@ -63,7 +63,7 @@ extension Command {
           }
           + IdentityChecks.all(client)
         results += try firewalld?.ofGateways(client.call(AdminAPI.status).listeners, ofNodeAt: address) ?? []
-        return results + HardeningChecks.added(to: ContainerChecks.added(to: nodeResults, client), client)
+        return results + ContainerChecks.added(to: nodeResults, client)
       } catch let failure as CommandFailure {
         let finding = String(failure.message.prefix { $0 != "\n" })
         if client.isForbidden {

@@ -185,7 +185,6 @@ func statusLines(_ status: NodeStatus) -> [String] {
     "  revision     \(status.servedRevision) served, \(status.revision) known",
     "  registry     digest \(status.registryDigest)",
     "  trust        bundle version \(status.trustBundleVersion)",
-    "  hardened     \(status.hardened ? "yes" : "no; see: mesh-node cluster harden")",
     "  certificates \(status.certificates.map { "\($0.kind) until \($0.notAfter)" }.joined(separator: ", "))",
     "  members      \(memberCounts(status))",
     "  requests     \(status.requests.total) total, \(status.requests.serverErrors) server errors, \(status.requests.active) active",

@@ -42,7 +42,6 @@ extension Command {
         "namespace", short: "n", "NAMESPACE",
         "limit the file to a team's namespace and its Secrets; repeatable; implies --embed"),
       .flag("force", "give the namespace to a team even if that restricts existing objects"),
-      .flag("record", "make it revocable in a cluster that is not hardened"),
       .flag("secrets", "also allow reading Secrets, in which Helm keeps its releases"),
       .value("user", "NAME", "the author of changes in the history (default: your name on this host)"),
       .flag("embed", "put a certificate and its key into the file"),
@@ -88,7 +87,7 @@ private func manageKubeconfigs(_ arguments: Arguments, _ client: AdminClient) th
       }
       let teams =
         list.teamNamespaces.isEmpty ? [] : ["", "Namespaces of teams: \(list.teamNamespaces.joined(separator: ", "))"]
-      return (table.isEmpty ? ["No recorded kubeconfigs. Make one with: mesh-node cluster kubeconfig --record"] : table.lines)
+      return (table.isEmpty ? ["No recorded kubeconfigs. Make one with: mesh-node cluster kubeconfig"] : table.lines)
         + teams
     }
   case ("revoke", 2), ("release", 2):
@@ -140,7 +139,7 @@ private struct Kubeconfig {
     request.namespaces = namespaces
     request.force = arguments.flag("force")
     request.isEmbedded = isRenewal ? nil : isEmbedded
-    request.needsRecord = arguments.flag("record")
+    request.needsRecord = !isRenewal
     self.request = request
     access = try client.call(AdminAPI.kubernetesAccess, request, timeout: .seconds(60))
     if let warning = access.warning { Terminal.errorLine("warning: \(warning)") }

@@ -124,11 +124,10 @@ extension Command {
     summary: "remove a dead node from the cluster permanently",
     discussion: """
       Removes the node's vote, its certificate authority and its registry entries, and rotates the gossip key. A new node can
-      then take the name: with the join secret if the cluster file lists it, or else with a token. For a node that is alive,
-      use mesh-node node leave.
+      then take the name, with a join token. For a node that is alive, use mesh-node node leave.
 
-      Use --force for a compromised node. All other nodes refuse it and its workloads at once, even on open connections, and
-      only a new token admits it again. For a control node, --force also revokes all join tokens and replaces the join secret.
+      Use --force for a compromised node. All other nodes refuse it and its workloads at once, even on open connections.
+      For a control node, --force also revokes all join tokens and replaces the join secret.
       """,
     examples: ["mesh-node node forget n3", "mesh-node node forget n3 --force"],
     options: [.flag("force", "evict a compromised node, even if it is alive")]
@@ -138,6 +137,21 @@ extension Command {
     }
     let request = ForgetRequest(name: name, force: arguments.flag("force") ? true : nil)
     return try report(AdminClient(arguments).call(AdminAPI.forget, request, timeout: .seconds(90)), arguments)
+  }
+
+  static let revokePermission = Command(
+    "revoke-permission", .security, scope: .cluster, operands: "ID", summary: "take back a permission that an upgrade has kept",
+    discussion: """
+      An upgrade keeps the files, sockets, scripts, local endpoints and unrecorded kubeconfigs that the cluster was using.
+      mesh-node check names each such permission with its ID. Afterwards, only the cluster file can permit the same.
+      """,
+    examples: ["mesh-node cluster revoke-permission kubeconfigs"]
+  ) { arguments in
+    guard let id = arguments.operands.first, arguments.operands.count == 1 else {
+      throw UsageError("specify one permission: revoke-permission ID; mesh-node check names them")
+    }
+    let client = try AdminClient(arguments)
+    return try report(client.call(AdminAPI.revokePermission, NameRequest(name: id), timeout: .seconds(45)), arguments)
   }
 
   static let rotateGossipKey = Command(

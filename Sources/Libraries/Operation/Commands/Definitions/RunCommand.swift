@@ -64,8 +64,8 @@ extension Command {
         .value(
           "stop-timeout", "TIME",
           "how long COMMAND may take to end after SIGTERM (default: \(OptionDefault.stopTimeout.asOption))"),
-        .value("allow-user", "NAME", "in a hardened cluster, also let this user make calls as the workload; repeatable"),
-        .flag("any-user", "in a hardened cluster, let every user of the host make calls as the workload"),
+        .value("allow-user", "NAME", "also let this user make calls as the workload; repeatable"),
+        .flag("any-user", "let every user of the host make calls as the workload"),
       ]),
     CommandOption.section(
       "traffic capture",

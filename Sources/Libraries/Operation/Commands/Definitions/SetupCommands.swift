@@ -33,7 +33,6 @@ extension Command {
     ],
     options: [
       .value("address", "ADDRESS", "the address at which other nodes reach this host"),
-      .flag("hardened", "harden the cluster from its first start; see mesh-node cluster harden"),
       .value("restore", "FILE", "start from this backup; - reads it from standard input"),
       .value("former-secret", "FILE", "with --restore: the old cluster's join secret, which decrypts the backup's Secrets"),
       .flag("without-secrets", "with --restore: continue even if the Secrets cannot be decrypted"),
@@ -83,8 +82,7 @@ extension Command {
     return ClusterFile.text(
       bootstrapping: try DNSLabel(cluster), as: try nodeName(arguments), address: address,
       secondAddress: arguments.value("second-address"), locality: arguments.value("locality") ?? "",
-      listen: arguments.value("listen"), isGateway: arguments.flag("gateway"), domains: source?.domains,
-      isHardened: arguments.flag("hardened"))
+      listen: arguments.value("listen"), isGateway: arguments.flag("gateway"), domains: source?.domains)
   }
 
   static let join = Command(

@@ -61,8 +61,6 @@ public struct ClusterFile: Sendable {
   public var moduleHosts: [String] = []
   public var hostGrants = HostGrants()
   public var dnsHooks = DNSHooks()
-  /// The cluster is hardened from its first start on.
-  public var beginsHardened = false
   /// The OCI registries that are accessed without TLS.
   public var insecureRegistries: [String] = []
   /// The path of the Wasmtime library; nil searches the default locations.
@@ -150,7 +148,8 @@ public struct ClusterFile: Sendable {
     moduleHosts = try object.optionalStrings("moduleHosts") ?? []
     hostGrants = try HostGrants(of: &object)
     dnsHooks = try DNSHooks(of: &object)
-    beginsHardened = try object.optionalBool("hardened") ?? false
+    // Files of earlier releases have this key.
+    _ = try object.optionalBool("hardened")
     insecureRegistries = try object.optionalStrings("insecureRegistries") ?? []
     wasmtimeLibrary = try object.optionalString("wasmtimeLibrary")
     addressHook = try object.optionalString("addressHook")

@@ -39,7 +39,7 @@ extension ClusterFile {
   /// The cluster file of a package-installed node that bootstraps a single-node cluster.
   public static func text(
     bootstrapping cluster: DNSLabel, as name: NodeName, address: String, secondAddress: String?, locality: String,
-    listen: String? = nil, isGateway: Bool, domains: RestoredDomains? = nil, isHardened: Bool = false
+    listen: String? = nil, isGateway: Bool, domains: RestoredDomains? = nil
   ) -> String {
     let names = [("trustDomain", domains?.trustDomain), ("domain", domains?.domain)].compactMap { key, value in
       value.map { "  \"\(key)\": \(JSONText.quoted($0)),\n" }
@@ -47,7 +47,7 @@ extension ClusterFile {
     return """
       {
         "cluster": "\(cluster)",
-      \(names.joined() + (isHardened ? "  \"hardened\": true,\n" : "") + InstalledNode.settings)\
+      \(names.joined() + InstalledNode.settings)\
         "nodes": [
       \(entry(name, address: address, listen: listen, secondAddress: secondAddress, locality: locality, isGateway: isGateway))
         ]

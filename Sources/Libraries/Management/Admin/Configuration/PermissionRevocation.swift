@@ -1,0 +1,37 @@
+import AdminProtocol
+import Cluster
+import FeatureSupport
+import KubernetesAPI
+import MeshActors
+import MeshObjects
+import Primitives
+
+/// Takes back a permission that an upgrade has kept.
+struct PermissionRevocation {
+  let cluster: ClusterRuntime
+  let configurationClient: ConfigurationClient
+
+  func revoke(_ request: NameRequest) async throws -> AdminAPI.Reply {
+    let deadline = ContinuousClock.now + ControlLog.timeout
+    try await configurationClient.reachDecided(deadline: deadline, includingAuxiliary: true)
+    let control = cluster.view.control
+    let author: String = cluster.local.name.string
+    if request.name == UnrecordedKubeconfigs.id {
+      if UnrecordedKubeconfigs(in: control).areAccepted {
+        _ = try await configurationClient.write(UnrecordedKubeconfigs.ending(), author: author, deadline: deadline)
+      }
+      return ["message": "only recorded kubeconfigs work; see: mesh-node cluster kubeconfig list"]
+    }
+    guard let permission = MigratedPermissions.all(in: control).first(where: { $0.id == request.name }) else {
+      throw AdminFailure(code: .notFound, message: "there is no permission '\(request.name)'; see: mesh-node check")
+    }
+    let change: ConfigChange = MigratedPermissions.revoking(permission, in: control, author: author)
+    guard try await configurationClient.submit(change, deadline: deadline).isAccepted else {
+      throw AdminFailure(code: .conflict, message: "the configuration has changed meanwhile; repeat the command")
+    }
+    try await configurationClient.reachDecided(deadline: deadline, includingAuxiliary: true)
+    return [
+      "message": "objects of the namespace \(permission.namespace) may \(permission.act) only where the cluster file permits it"
+    ]
+  }
+}
