@@ -21,7 +21,7 @@ extension ProcessTests {
       "token list",
       "cluster kubeconfig list", "cluster backup DIR/backup", "cluster diagnose DIR/report.tar.gz", "cluster rotate-gossip-key",
       "roles transfer discovery n2",
-      "cluster rotate-join-secret", "cluster harden --undo", "workload floating-address add 192.0.2.100",
+      "cluster rotate-join-secret", "cluster revoke-permission kubeconfigs", "workload floating-address add 192.0.2.100",
       "workload floating-address list",
       "workload floating-address remove 192.0.2.100", "policy lift",
     ]

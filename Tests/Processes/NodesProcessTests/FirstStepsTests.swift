@@ -19,15 +19,11 @@ extension ProcessTests {
       for node in cluster.names { #expect(!cluster.log(node).contains(/notHolder|noQuorum|nodeUnreachable|staleEpoch/)) }
     }
 
-    @Test func `a node that was just met is not called too old, and all name a configuration that was refused`() throws {
+    @Test func `all nodes name a configuration that was refused`() throws {
       let cluster = try TestCluster(nodes: 2)
       try write(TestConfiguration.rule("wrong") + "  hots: x\n", to: "\(cluster.directory)/seed/wrong.yaml")
       try cluster.initialize()
       for node in cluster.names { try cluster.start(node) }
-      // At once: the registry entry with the version of n2 is still on its way.
-      try eventually("n2 to be alive") { try cluster.state(of: "n2", at: "n1") == "alive" }
-      let report: HardeningReport = try cluster.ask("n1", "/v1/hardening")
-      #expect(!report.missing.contains { $0.problem.contains("upgrade") }, "\(report.missing)")
       for node in cluster.names {
         try eventually("\(node) to name the file") {
           try cluster.status(node).notes.contains { $0.contains("was refused") && $0.contains("seed/wrong.yaml:7") }

@@ -13,4 +13,38 @@ class ChangedStep(NamedTuple):
     changelog: str
 
 
-CHANGED_STEPS: list[ChangedStep] = []
+ONE_MODE = "Every cluster is hardened."
+
+CHANGED_STEPS: list[ChangedStep] = [
+    ChangedStep("harden", "mesh-node apply --wait -f cache.yaml >/dev/null\n", "", ONE_MODE),
+    ChangedStep("harden", """Open now, closed by hardening:
+…
+Would stop working:
+…
+  ServiceEntry shop/cache: calls 127.0.0.1, which is local to a node (on n1, n2, n3)
+      to keep it: "localEndpointNamespaces": ["shop"]
+…
+The cluster is not hardened. Follow the remedies first, or accept the loss: mesh-node cluster harden --yes
+exit code 79
+""", "…leave it out, because every cluster is hardened\n…\nexit code 2\n", ONE_MODE),
+    ChangedStep("harden", """```sh
+mesh-node cluster harden --yes | tail -1
+mesh-node status | grep hardened
+```
+
+```text
+The cluster is hardened.…
+  hardened     yes
+```
+""", "", ONE_MODE),
+    ChangedStep("harden", "in a hardened cluster that needs", "that needs", ONE_MODE),
+    ChangedStep("harden", """```sh
+mesh-node cluster harden --undo
+mesh-node delete --wait -f cache.yaml >/dev/null
+```
+
+```text
+The cluster is not hardened.
+```
+""", "", ONE_MODE),
+]

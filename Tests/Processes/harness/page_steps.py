@@ -50,7 +50,6 @@ STEPS: dict[str, list[tuple[str, str]]] = {
         ("mesh-node delete --timeout", FAILS),
         ("mesh-node delete --wait", after(healthy(12, "services"))),
     ],
-    "harden": [("sed ", FAILS)],
     "https-gateway": [("  -subj", QUIET)],
     "releases": [
         ("mesh-node rollout status reviews --wait", "{ LINE; } 2>/dev/null"),

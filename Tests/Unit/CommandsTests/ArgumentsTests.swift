@@ -43,6 +43,12 @@ import Testing
     ("start --log", "--log needs a value: --log FILE"),
     ("start n1", "'start' takes no argument 'n1'; specify a node with --node"),
     ("version -o xml", "-o is table, json or yaml, not 'xml'"),
+    ("bootstrap a --hardened", "'bootstrap' has no option --hardened; leave it out, because every cluster is hardened"),
+    ("cluster harden --yes", "there is no command 'cluster harden'; leave it out, because every cluster is hardened"),
+    (
+      "cluster kubeconfig --record",
+      "'cluster kubeconfig' has no option --record; leave it out; the cluster records every kubeconfig and every change"
+    ),
     ("apply -k .", "'apply' has no option -k; render it first: kubectl kustomize FOLDER | mesh-node apply -f -"),
     ("membrs", "there is no command 'membrs'; did you mean 'members'?"),
     ("cluster drain", "there is no command 'cluster drain'; did you mean: mesh-node node drain"),

@@ -23,6 +23,8 @@ enum DemoFiles {
         { "name": "n2", "address": "\(network).2", "locality": "local/b/1", "gateway": true },
         { "name": "n3", "address": "\(network).3", "locality": "local/c/1" }
       ],
+      "localEndpointNamespaces": ["default"],
+      "scriptNamespaces": ["default"],
       "config": ["\(folder)"]
     }
 

@@ -15,7 +15,6 @@ mesh_node_address: >-
      else ansible_host if ansible_host in mesh_node_host_addresses
      else ansible_facts.default_ipv4.address | default(ansible_facts.all_ipv4_addresses | first) }}
 mesh_node_gateway: "{{ mesh_node_existing.gateway | default(false) }}"
-mesh_node_hardened: true
 # With entries, as for `token create --allow`, the host joins as a worker node.
 mesh_node_worker_for: []
 # Further arguments of both commands, such as [--locality, eu/zone-b].

@@ -43,7 +43,7 @@
   block:
     - name: Bootstrap the cluster
       ansible.builtin.command:
-        argv: "{{ ['mesh-node', 'bootstrap', mesh_node_cluster] + mesh_node_arguments + (['--hardened'] if mesh_node_hardened | bool else []) }}"
+        argv: "{{ ['mesh-node', 'bootstrap', mesh_node_cluster] + mesh_node_arguments }}"
       changed_when: true
       when: not mesh_node_member
 
