@@ -8,7 +8,7 @@ bench-capture: build ## captured requests beside http_proxy, and DNS answers (ro
 	@scripts/install/tools ip nft openssl dnsperf nginx wrk
 	$(call python) Tests/Benchmarks/nodes/capture_bench.py $(RELEASE)/mesh-node
 
-bench-user-check: build ## the CPU that a hardened node spends on finding a client's user
+bench-user-check: build ## the CPU that a node spends on finding a client's user
 	@scripts/install/tools nginx wrk
 	$(call python) Tests/Benchmarks/nodes/user_check_bench.py $(RELEASE)/mesh-node
 

@@ -178,7 +178,7 @@ class BenchMesh(Mesh):
         self.directory = site.path(f"mesh-{first_host}")
         os.makedirs(f"{self.directory}/seed")
         self.addresses = {f"n{i}": site.address(first_host + i) for i in range(nodes)}
-        file = {"cluster": "bench", "config": ["seed"], "accessLog": "off",
+        file = {"cluster": "bench", "config": ["seed"], "accessLog": "off", "localEndpointNamespaces": ["*"],
                 "nodes": [{"name": name, "address": address, "locality": f"local/{name}", "gateway": name == "n0"}
                           for name, address in self.addresses.items()]}
         with open(self.cluster_file, "w") as out:

@@ -1,6 +1,6 @@
 """The cost of the check of a client's user at an outbound port. usage: user_check_bench.py MESH-NODE [ROUNDS]
 
-wrk calls nginx through a hardened node with one worker. The node has one core, and they have the other. Two workloads take turns: the
+wrk calls nginx through a node with one worker. The node has one core, and they have the other. Two workloads take turns: the
 port of one checks the user, and the other has --any-user. Ratios are taken round by round.
 """
 
@@ -33,7 +33,7 @@ def microseconds(pid, proxy, options):
 
 def main(program, rounds="30"):
     require("curl", "nginx", "wrk")
-    with Mesh(program, nodes=1, gateways=(), start_options=["--threads", "1"], hardened=True, accessLog="off") as mesh:
+    with Mesh(program, nodes=1, gateways=(), start_options=["--threads", "1"], accessLog="off") as mesh:
         mesh.write_config("origin.yaml", SERVICE)
         mesh.start()
         pid = mesh.processes["n1"].pid

@@ -6,7 +6,7 @@ import Testing
 extension ProcessTests {
   /// Who belongs to the cluster: not whoever once did.
   @Suite struct Belonging {
-    @Test func aForgottenNodeIsRefusedByAllUntilItProvesTheJoinSecret() throws {
+    @Test func aForgottenNodeIsRefusedByAllUntilItHasAToken() throws {
       let cluster = try TestCluster(nodes: 4)
       try cluster.initialize()
       try cluster.startAll()
@@ -31,13 +31,17 @@ extension ProcessTests {
       for node in ["n1", "n2", "n4"] {
         try eventually("\(node) to refuse n3") {
           // Who has forgotten its authority already says so of the certificate.
-          try ["n3 is no member of the cluster, or was forgotten by it", "it did not prove that it knows the join secret"]
+          try ["n3 was forgotten by the cluster", "it did not prove that it knows the join secret"]
             .contains { cluster.log(node).contains($0) } && cluster.state(of: "n3", at: node) != "alive"
         }
       }
 
       try cluster.end("n3")
+      let before: Int = cluster.log("n3").count
       try cluster.start("n3")
+      try eventually("the join secret to be refused too") { cluster.log("n3").dropFirst(before).contains("a new token only") }
+      try cluster.end("n3")
+      try cluster.start("n3", options: ["--token", cluster.token(at: "n1")])
       try cluster.waitUntilFormed()
     }
 

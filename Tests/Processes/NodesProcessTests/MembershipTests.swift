@@ -72,6 +72,8 @@ extension ProcessTests {
       }
       let forgotten = try cluster.command(["node", "forget", "n3"], node: "n2")
       #expect(forgotten.status == 0 && forgotten.output.contains("n3 is forgotten; it may come back"), "\(forgotten)")
+      try cluster.end("n3")
+      try cluster.start("n3", options: ["--token", cluster.token(at: "n1")])
       try cluster.waitUntilFormed()
       try eventually("n3 to have its new authority trusted, and its vote") {
         try cluster.authorities(at: "n1") == 3 && cluster.status("n1").consensus.voters.count == 3

@@ -77,7 +77,7 @@ extension ProcessTests {
       }
       try eventually("n2 is dead or unknown") { try !["alive", "suspect"].contains(cluster.state(of: "n2", at: "n1")) }
       _ = try output(["node", "forget", "n2"], cluster)
-      try cluster.start("n2")
+      try cluster.start("n2", options: ["--token", cluster.token(at: "n1")])
       try eventually("n2 has what was written") {
         let result = try cluster.command(["get", "dr"], node: "n2")
         return result.output.contains("kept") && result.output.contains("alone")

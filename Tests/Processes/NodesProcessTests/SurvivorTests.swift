@@ -52,12 +52,11 @@ extension ProcessTests {
       try eventually("n3 to dial the present members only") { try cluster.status("n3").links.map(\.peer) == ["n4", "n5"] }
     }
 
-    @Test func aLeaderThatCameWithATokenTakesBackANodeOfTheClusterFile() throws {
+    @Test func aLeaderThatCameWithATokenAdmitsANodeOfTheClusterFile() throws {
       let cluster = try TestCluster(nodes: 2, settings: #""voters": 1,"#)
       try cluster.initialize()
-      try cluster.startAll()
-      try cluster.end("n2", with: SIGTERM)
-      try eventually("n2 to be forgotten") { try cluster.command(["node", "forget", "n2"], at: "n1").status == 0 }
+      try cluster.start("n1")
+      try cluster.waitUntilWritable(["n1"])
       try cluster.join("n3", token: cluster.token(at: "n1"))
       try cluster.waitUntilWritable(["n1", "n3"])
       try cluster.succeed(["node", "drain", "n1"], at: "n1")

@@ -13,7 +13,7 @@ import subprocess
 import sys
 
 from kubernetes_tools import API, routes
-from mesh import eventually
+from mesh import NO_PERMISSIONS, eventually
 from objects import document
 from paths import ROOT
 from replaceable import ReplaceableMesh
@@ -40,7 +40,7 @@ class FullMesh(ReplaceableMesh):
         # A WasmPlugin is refused where no Wasmtime is installed. It comes with `needs.xds_packages`.
         [library] = pathlib.Path(importlib.util.find_spec("wasmtime").origin).parent.glob("linux-*/_libwasmtime.so")
         super().__init__(program, nodes=len(NODES), gateways=NODES, accessLog="off", wasmtimeLibrary=str(library),
-                         certificates={"nodeSeconds": NODE_SECONDS})
+                         certificates={"nodeSeconds": NODE_SECONDS}, **NO_PERMISSIONS)
         self.network = self.address.rpartition(".")[0]
         self.guests = 0
         self.token = self.stored = None

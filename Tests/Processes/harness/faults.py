@@ -691,6 +691,8 @@ def data_directory_is_wiped(lab: FaultLab) -> Steps:
     lab.start_node("n2")
     yield
     lab.command("node", "forget", "n2")
+    lab.stop("n2")
+    lab.spawn("n2", lab.command_line("n2", "start", "--token", lab.command("token", "create").strip()))
 
 
 @fault("node_lagging", "n4 runs, but cannot reach the leader", "mesh-node check", nodes=5)

@@ -16,7 +16,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from unittest import mock
 
 from kubernetes_tools import API
-from mesh import Mesh, eventually, has_ended
+from mesh import NO_PERMISSIONS, Mesh, eventually, has_ended
 from objects import document
 from server import Request, Server
 
@@ -137,6 +137,7 @@ class Response:
 class GuardLab(Mesh):
     def __init__(self, program: str) -> None:
         super().__init__(program, nodes=2, start_options=["--threads", "1"], reloads=True)
+        self.configure(**NO_PERMISSIONS | {"scriptNamespaces": ["default"], "localEndpointNamespaces": ["default"]})
         self.connections: dict[int, http.client.HTTPConnection] = {}
         self.marks: int = 0
         self.at_end.enter_context(mock.patch.dict(os.environ, SWIFT_BACKTRACE="enable=no"))

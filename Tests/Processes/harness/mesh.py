@@ -26,6 +26,9 @@ COMMAND_SECONDS = 300
 # By default a change gives up after 10 s, which a busy machine can need.
 PATIENT = ("--timeout", "2m")
 PR_SET_CHILD_SUBREAPER = 36
+# The servers and files of most tests lie on the nodes' own host. A test of these keys themselves starts from NO_PERMISSIONS.
+PERMISSIONS: dict[str, list[str]] = {"fileRoots": ["/"], "socketRoots": ["/"], "scriptNamespaces": ["*"], "localEndpointNamespaces": ["*"]}
+NO_PERMISSIONS: dict[str, list[str]] = {key: [] for key in PERMISSIONS}
 
 
 def adopt_orphans(is_wanted):
@@ -79,7 +82,7 @@ class Mesh:
                 for name, address in self.addresses.items()
             ],
         }
-        self.write("cluster.json", file | settings)
+        self.write("cluster.json", file | PERMISSIONS | settings)
 
     @property
     def address(self):

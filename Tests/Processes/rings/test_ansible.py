@@ -76,12 +76,12 @@ def test_a_check_of_bare_hosts_changes_nothing(lab):
         host.run("test ! -e /var/cache/mesh-node -a ! -e /usr/bin/mesh-node")
 
 
-def test_one_run_gives_a_hardened_cluster_that_serves_bookinfo_and_logs_no_token(lab):
+def test_one_run_gives_a_cluster_that_serves_bookinfo_and_logs_no_token(lab):
     said, _ = play(lab, 3, "-vvv")
     hosts = lab.hosts[:3]
     for host in hosts:
         assert {line["outcome"] for line in host.ask("check") if line["area"] == "peers"} == {"ok"}
-    assert all(host.ask("status")["hardened"] and alive(host) == ["n1", "n2", "n3"] for host in hosts)
+    assert all(alive(host) == ["n1", "n2", "n3"] for host in hosts)
     eventually(lambda: not any(host.page_fault(REVIEWS) for host in hosts), "each gateway serves the whole page", 120)
     assert "files" in [service["name"] for service in hosts[0].ask("services")]
     beginning = hosts[0].ask("token create")["token"][:8]

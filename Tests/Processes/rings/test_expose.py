@@ -265,10 +265,6 @@ def test_mistakes_are_named_and_change_nothing(door, arguments, code, words):
     assert not door.report("a-test")
 
 
-def test_a_hardened_cluster_exposes_a_program_on_loopback(door):
-    door.command("cluster", "harden", "--yes")
-    try:
-        assert "leads to 127.0.0.1:8000" in door.command("expose", "127.0.0.1:8000", f"hard.{ZONE}", "--issuer", "pebble")
-        door.command("expose", "--remove", f"hard.{ZONE}")
-    finally:
-        door.command("cluster", "harden", "--undo")
+def test_a_program_on_loopback_needs_no_permission(door):
+    assert "leads to 127.0.0.1:8000" in door.command("expose", "127.0.0.1:8000", f"hard.{ZONE}", "--issuer", "pebble")
+    door.command("expose", "--remove", f"hard.{ZONE}")

@@ -301,15 +301,9 @@ def test_a_changed_secret_is_checked_for_whatever_uses_it(lab, user):
         assert f"it is for other.test and not for {A}" in lab.apply(secret("other.test"))
 
 
-def test_a_hardened_cluster_deletes_no_route_from_under_its_login(lab):
+def test_no_route_is_deleted_from_under_its_login(lab):
     assert lab.expose(f"site {A}")[0] == 0
     lab.apply(*admin_area(A))
-    lab.command("delete", "clusterissuer/away")
-    lab.command("cluster", "harden", "--yes")
-    try:
-        code, said = lab.outcome("delete", f"httproute/admin-{name_of(A)}")
-        assert code == 1 and "this would open" in said and lab.ask(A, A, "/admin", user="lee").status == 401, said
-        lab.delete(*admin_area(A))
-    finally:
-        lab.command("cluster", "harden", "--undo")
-        lab.apply(ISSUER)
+    code, said = lab.outcome("delete", f"httproute/admin-{name_of(A)}")
+    assert code == 1 and "this would open" in said and lab.ask(A, A, "/admin", user="lee").status == 401, said
+    lab.delete(*admin_area(A))

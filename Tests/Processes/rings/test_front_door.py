@@ -154,7 +154,7 @@ def test_three_hosts_run_a_service(door: Door) -> None:
         host.run(f"systemctl daemon-reload; echo nameserver {OUTSIDE} >/etc/resolv.conf")
         door.hosts.append(host)
     first, *others = door.hosts
-    first.run(f"mesh-node bootstrap hello --address {first.address} --gateway --hardened")
+    first.run(f"mesh-node bootstrap hello --address {first.address} --gateway")
     token = first.ask("token create --uses 2")["token"]
     for host in others:
         host.run(f"mesh-node join --gateway {token}")

@@ -300,7 +300,7 @@ def test_a_teams_scripts_share_a_limit_of_memory(mesh_node):
         needs.skip_if("this machine has so much memory that a team's scripts cannot reach their share")
     shop = routes("shop/cart", ["shop.test"], ["default/door"], to("cart", "shop"))
     with GuardLab(mesh_node) as lab:
-        lab.configure(scriptNamespaces=["shop"])
+        lab.configure(scriptNamespaces=["default", "shop"])
         lab.open()
         with lab.applied(DOOR, at_door("default/a", to("site")), shop, hog("default/own"), *(hog(f"shop/hog-{number}") for number in range(count))):
             assert lab.get(ISTIO_PORT, "shop.test", "/").echo is None

@@ -48,11 +48,11 @@ def move(host, old, new):
 def test_bootstrap_says_what_to_keep(hosts):
     for host in hosts:
         host.run("apt-get install -y --no-install-recommends /opt/1.deb")
-    said = hosts[0].run(f"mesh-node bootstrap shop --address {NETWORK}.11 --hardened").stdout
-    assert "keep a copy of /var/lib/mesh/join-secret" in said and ask(hosts[0], "status")["hardened"]
+    said = hosts[0].run(f"mesh-node bootstrap shop --address {NETWORK}.11").stdout
+    assert "keep a copy of /var/lib/mesh/join-secret" in said
     hosts[0].run("mesh-node apply -f -", input=SECRET)
     assert "cannot be reached" not in join(hosts[1], hosts[0])
-    assert ask(hosts[1], "status")["hardened"]
+    assert not [host.name for host in hosts[:2] if "revoke-permission" in host.run("mesh-node check", check=False).stdout]
 
 
 def test_a_node_starts_on_another_address(hosts):

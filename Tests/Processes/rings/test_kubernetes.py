@@ -460,15 +460,15 @@ def test_watch_resumes_at_another_node(cluster):
 def test_without_quorum(cluster):
     """The last case: it leaves the cluster broken."""
     api = cluster.api()
-    cluster.kill("n2")
     cluster.kill("n3")
+    eventually(lambda: api.open("GET", routes("default")).status == 200, "n1 and n2 go on", 60)
 
     def are_missed():
         # A node that has just come back may die while its workloads are starting. Those stay Running, and never were ready.
-        running = api("GET", "/api/v1/pods?resourceVersion=0&fieldSelector=status.phase=Running,spec.nodeName!=n1")["items"]
+        running = api("GET", "/api/v1/pods?resourceVersion=0&fieldSelector=status.phase=Running,spec.nodeName=n3")["items"]
         return all(pod["status"]["conditions"][0].get("reason") == "starting" for pod in running)
 
-    eventually(are_missed, "n2 and n3 are missed")
-    with api.open("GET", routes("default")) as response:
-        assert response.status == 200 and "cannot confirm" in response.getheader("warning")
+    eventually(are_missed, "n3 is missed")
+    cluster.kill("n2")
+    eventually(lambda: api.open("GET", routes("default")).status == 503, "reads are refused", 60)
     eventually(lambda: api.open("POST", routes("default"), route("late")).status == 503, "writes are refused", 60)

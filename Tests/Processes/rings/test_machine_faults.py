@@ -172,7 +172,7 @@ def former_voters_stay_out_after_a_recovery(lab):
     for node in ("n2", "n3"):
         lab.stop(node)
         shutil.rmtree(lab.machines.data(node))
-        lab.start_node(node)
+        lab.start_node(node, "--token", lab.json("token", "create")["token"])
     lab.await_pages(200)
     lab.await_silence()
     assert all("recovered" in lab.names(node) and "stale" not in lab.names(node) for node in lab.addresses)
@@ -236,7 +236,7 @@ def of_two_recoveries_one_gives_way(lab):
 
 
 @case(nodes=1)
-def a_first_node_that_is_put_back_to_its_time_alone_returns(lab):
+def a_first_node_that_is_put_back_to_its_time_alone_returns_with_a_token(lab):
     lab.machines.snapshot("n1")
     files = {node: lab.machines.root / node / "cluster.json" for node in ("n2", "n3")}
     for node, file in files.items():
@@ -250,6 +250,16 @@ def a_first_node_that_is_put_back_to_its_time_alone_returns(lab):
     with dropping("tcp dport 15010"):
         lab.restart("n1")
         lab.put("alone", "n1")
+    lab.until(lambda: "has a later state than n1" in lab.log("n1", 1000), "n1 says what to do")
+    lab.stop("n1")
+
+    def at_n2(*words):
+        return subprocess.run([lab.program, *words, "--config", files["n2"], "--node", "n2"], capture_output=True, text=True)
+
+    lab.until(lambda: at_n2("node", "forget", "n1").returncode == 0, "n1 is forgotten")
+    (folder := lab.machines.root / "again").mkdir()
+    lab.spawn("n1", [lab.program, "start", "--config", folder / "cluster.json", "--node", "n1", "--address", lab.address, "--gateway",
+                     "--token", at_n2("token", "create").stdout.strip(), *lab.start_options])
     lab.await_pages(403)
 
 

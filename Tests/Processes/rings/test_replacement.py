@@ -30,7 +30,7 @@ def test_three_hosts_serve_bookinfo(site: BookinfoHosts) -> None:
     for _ in range(3):
         site.hosts.append(site.install())
     first, *others = site.hosts
-    first.run(f"mesh-node bootstrap hello --address {first.address} --gateway --hardened")
+    first.run(f"mesh-node bootstrap hello --address {first.address} --gateway")
     token = first.ask("token create --uses 2")["token"]
     for host in others:
         host.run(f"mesh-node join --gateway {token}")

@@ -15,7 +15,7 @@ import needs
 import pytest
 from kubernetes_cluster import Cluster
 from kubernetes_tools import API, Program, fetch, route, routes, service
-from mesh import eventually
+from mesh import NO_PERMISSIONS, eventually
 from objects import document
 from server import Server
 
@@ -29,11 +29,10 @@ LOCAL = document("WorkloadEntry", "local", {"address": "127.0.0.1"})
 def cluster(mesh_node):
     needs.kubernetes_clients()
     with Cluster(mesh_node) as cluster:
+        cluster.configure(**NO_PERMISSIONS)
         cluster.start()
         for node in cluster.addresses:
             cluster.kubeconfig(node=node)
-        # A record would have closed the way back to the last release.
-        assert cluster.json("cluster", "kubeconfig", "list")["kubeconfigs"] == []
         yield cluster
 
 
@@ -221,9 +220,8 @@ def test_a_teams_objects_do_not_make_a_node_call_its_own_host(cluster, own_netwo
 def test_a_namespace_is_not_confined_unnoticed(cluster):
     entry = document("ServiceEntry", "pay", {"hosts": ["pay.test"], "ports": [{"number": 443, "name": "tls", "protocol": "TLS"}]})
     cluster.kubectl()("apply -n old -f -", stdin=entry)
-    cluster.kubectl()("apply -n old -f -", stdin=LOCAL)
     cluster.command("apply", "--wait", "-f", cluster.write("old.json", service("s", {"app": "s"}, namespace="old")))
-    with pytest.raises(RuntimeError, match="ServiceEntry old/pay(.|\n)*localEndpointNamespaces"):
+    with pytest.raises(RuntimeError, match="ServiceEntry old/pay"):
         team(cluster, "old")
     with pytest.raises(RuntimeError, match="no team can have it"):
         team(cluster, "istio-system")
@@ -259,7 +257,7 @@ def test_revocation_ends_requests_and_watches_on_all_nodes(cluster):
 
 
 def test_a_file_without_a_key_is_revoked_too(cluster):
-    kubectl = Program("kubectl-1.37", cluster.kubeconfig("--record", "--user", "vera"))
+    kubectl = Program("kubectl-1.37", cluster.kubeconfig("--user", "vera"))
     kubectl("get nodes")
     cluster.command("cluster", "kubeconfig", "revoke", record(cluster, "vera")["id"])
     kubectl("get nodes", status=1, says="revoked")
@@ -280,21 +278,14 @@ def test_a_node_that_is_cut_off_serves_no_team(cluster):
     eventually(lambda: api.open("GET", routes("cut")).status == 200, "the team is served again")
 
 
-def test_a_hardened_cluster_takes_only_recorded_kubeconfigs(cluster):
-    kubeconfig = cluster.kubeconfig("--record", "--embed")
+def test_a_new_cluster_takes_only_recorded_kubeconfigs(cluster):
     # As the files of earlier releases ask for it.
-    issued = json.loads(cluster.command("cluster", "kubeconfig", "--credential", "--user", "earlier"))["status"]
-    earlier, canary = API(kubeconfig, anonymous=True), cluster.api("--role", "canary")
-    earlier.context.load_cert_chain(cluster.write("earlier.pem", issued["clientCertificateData"] + issued["clientKeyData"]))
-    watch = earlier.watch(routes("idle"), "")
-    canary("POST", f"{routes('istio-system')}?dryRun=All", route("r"))
-    assert "kubeconfig of earlier" in cluster.command("cluster", "harden", check=False)
-    cluster.command("cluster", "harden", "--yes")
-    try:
-        assert [event["object"]["code"] for event in watch] == [401]
-        earlier("GET", routes("idle"), status=401)
-        API(kubeconfig)("GET", routes("idle"))
-        canary("POST", routes("istio-system"), route("r"), status=403)
-        canary("POST", routes("default"), route("r"))
-    finally:
-        cluster.command("cluster", "harden", "--undo")
+    code, said = cluster.outcome("cluster", "kubeconfig", "--credential", "--user", "earlier")
+    assert code != 0 and "without a record" in said, said
+    assert "revoke-permission" not in cluster.outcome("check")[1]
+
+
+def test_a_canary_writes_nothing_in_the_root_namespace(cluster):
+    canary = cluster.api("--role", "canary")
+    canary("POST", routes("istio-system"), route("r"), status=403)
+    canary("POST", routes("default"), route("r"))

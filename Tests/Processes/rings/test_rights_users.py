@@ -1,4 +1,4 @@
-"""Users of a host with a grant, with the right to read, and with neither, before and after `harden`. The node has a user of its own."""
+"""Users of a host with a grant, with the right to read, and with neither. The node has a user of its own."""
 
 import contextlib
 import http.client
@@ -65,9 +65,6 @@ class Host(Mesh):
     def denied(self, user):
         lines = [json.loads(line) for line in pathlib.Path(f"{self.directory}/.mesh/n1/mesh-audit.log").read_text().splitlines()]
         return " ".join(line["action"] for line in lines if "missing_right" in line and line.get("uid") == user)
-
-    def findings(self):
-        return self.json("cluster", "harden", check=False)["findings"]
 
 
 @contextlib.contextmanager
@@ -157,7 +154,7 @@ def test_a_viewer_reads_all_but_secrets_and_changes_nothing(host):
         assert page(path, body, session)[0].status == 403
 
 
-def test_harden_foresees_other_users_and_then_refuses_them(host):
+def test_other_users_do_not_call_as_a_workload(host):
     # Its child gives up root, as the workers of nginx do, and asks the node's sockets whenever it gets a line.
     os.mkfifo(asks := f"{host.directory}/asks")
     os.chmod(asks, 0o644)
@@ -172,21 +169,6 @@ def test_harden_foresees_other_users_and_then_refuses_them(host):
         pathlib.Path(asks).write_text("\n")
         eventually(lambda: host.said("dropper").count("grpc-status") == before.count("grpc-status") + 2, "both sockets respond")
         return urllib.parse.unquote(host.said("dropper")[len(before):])
-
-    assert "own user" not in child_asks()
-    assert " 200 " in host.call(OTHER, host.web)
-    with acting_as(OTHER):
-        foreign = socket.create_connection((host.address, host.web), timeout=30)
-    with acting_as(WEB):
-        own = socket.create_connection((host.address, host.web), timeout=30)
-    with foreign, own:
-        stops = {found["subject"]: found["remedy"] for found in host.findings() if found["effect"] == "stops"}
-        assert sorted(stops) == ["workload default/dropper-v1", "workload default/web-v1"], stops
-        assert f"--allow-user {OTHER}" in stops["workload default/web-v1"] and f"--allow-user {WORKER}" in stops["workload default/dropper-v1"]
-        host.command("cluster", "harden", "--yes")
-        assert foreign.recv(1) == b""
-        own.sendall(b"GET http://web:9080/ HTTP/1.1\r\nhost: web:9080\r\n\r\n")
-        assert own.recv(12) == b"HTTP/1.1 200"
 
     assert child_asks().count("the workload's own user") == 2
     for user, port, status in [(WEB, host.web, 200), (0, host.web, 200), (OTHER, host.web, 403), (NODE, host.web, 403),

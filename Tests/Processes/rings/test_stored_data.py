@@ -107,7 +107,7 @@ def check_kubeconfigs(cluster):
         team("DELETE", f"{routes('default')}/reviews", status=403)
     if (cluster.folder / "team.kubeconfig").exists():
         assert cluster.json("cluster", "kubeconfig", "list")["teamNamespaces"] == ["kept-team"]
-        assert cluster.json("status")["hardened"]
+        assert "migrated_permission" not in cluster.command("status", "-o", "json"), "this cluster was hardened"
 
 
 def check_change(cluster):

@@ -1,4 +1,4 @@
-"""Upgrades a cluster of the last release that has every kind of state, hardens it, and goes back: node by node, and under load.
+"""Upgrades a cluster of the last release that has every kind of state, and goes back: node by node, and under load.
 
 `mesh.program` stays the last release: its commands and its `run` have to work with new nodes.
 """
@@ -9,7 +9,7 @@ import os
 import needs
 import pytest
 from every_state import NODES, WORKER, FullMesh, objects
-from mesh import Mesh, eventually
+from mesh import NO_PERMISSIONS, Mesh, eventually
 from replaceable import ReplaceableMesh
 from steady_load import ROUTES, no_request_fails
 
@@ -40,6 +40,12 @@ def change_through_each_node(mesh):
         assert all(mesh.json("status", node=other)["servedRevision"] > revision for other in mesh.addresses)
 
 
+def check_permissions(mesh, node):
+    problems = mesh.json("status", node=node)["problems"]
+    assert [one for one in problems if one["code"] == "migrated_permission" and "namespace kinds" in one["text"]], problems
+    assert "calls through it fail" not in str(problems)
+
+
 def replace(mesh, node, program, mesh_node):
     """As with the package, the program that is installed asks for the reload. Then the commands of both versions check the state."""
     mesh.install(node, program)
@@ -67,19 +73,16 @@ def test_the_upgraded_cluster_admits_a_node_of_the_last_release_by_its_token(mes
 
 
 @pytest.mark.step
-def test_the_upgraded_cluster_is_hardened(mesh_node, mesh):
-    with under_load(mesh), mesh.commands_of(mesh_node):
-        mesh.command("cluster", "harden")
-        assert "The cluster is hardened" in mesh.outcome("cluster", "harden", "--yes")[1]
-        change_through_each_node(mesh)
-    mesh.check("n1")
+def test_the_upgraded_cluster_has_the_permissions_of_its_objects(mesh_node, mesh):
+    with mesh.commands_of(mesh_node):
+        for node in mesh.addresses:
+            check_permissions(mesh, node)
 
 
 @pytest.mark.step
 @pytest.mark.parametrize("node", ["n2", "n1", WORKER, "n3"])
 def test_a_node_goes_back(mesh_node, last_release, mesh, node):
     replace(mesh, node, last_release, mesh_node)
-    assert mesh.json("status", node=node)["hardened"]
 
 
 @pytest.mark.step
@@ -88,12 +91,13 @@ def test_the_last_release_admits_a_new_node(mesh_node, mesh):
 
 
 def test_the_backup_of_the_last_release_is_restored(mesh_node, mesh):
-    with Mesh(mesh_node, nodes=1, cluster="restored") as restored:
+    with Mesh(mesh_node, nodes=1, cluster="restored", **NO_PERMISSIONS) as restored:
         restored.command("cluster", "init")
         options = (f"{mesh.directory}/released.backup", "--former-secret", f"{mesh.directory}/.mesh/join-secret")
         assert not restored.json("cluster", "restore", *options).get("unopenedSecrets")
         restored.restart("n1")
         assert objects(restored, "n1") == mesh.stored["objects"]
+        check_permissions(restored, "n1")
 
 
 def test_an_upgraded_node_shuts_another_out_under_a_leader_of_the_last_release(mesh_node, last_release):

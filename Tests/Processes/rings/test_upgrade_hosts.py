@@ -2,6 +2,7 @@
 
 n1 has the gateway and keeps a certificate in files. n2 has the attached units front and back, and podman's hook.
 n3 has the attached unit spare, and is in maintenance whenever its package changes.
+The cluster was never hardened. Its policies are in force throughout, and it has a loopback endpoint and kubeconfigs without a record.
 """
 
 import base64
@@ -10,16 +11,18 @@ import json
 import os
 import shlex
 import subprocess
+from collections.abc import Iterator
 
 import debian
 import earlier
 import needs
 import pytest
+from load import Load
 from mesh import eventually
-from objects import document
+from objects import document, stream
 from package_hosts import NETWORK, Hosts, ask, show
 from paths import APPS, ROOT
-from steady_load import APPLICATION, ROUTES, answers, no_request_fails
+from steady_load import APPLICATION, ROUTES, answers, connect, no_request_fails
 
 pytestmark = pytest.mark.step
 
@@ -27,6 +30,14 @@ OUTSIDE = f"{NETWORK}.1"
 GATEWAY = f"{NETWORK}.11"
 # For each unit: the index of its host, its port, and what it calls.
 UNITS = {"front": (1, 9001, "http://back:9002/"), "back": (1, 9002, ""), "spare": (2, 9003, "")}
+# A program on the loopback of the gateway's host, and the mutual TLS that the policies rely on.
+OBJECTS = stream(
+    document("ServiceEntry", "local", {"hosts": ["local.test"], "resolution": "STATIC", "endpoints": [{"address": "127.0.0.1"}],
+                                       "ports": [{"number": 9004, "name": "http", "protocol": "HTTP"}]}),
+    document("VirtualService", "local", {"hosts": ["local.test"], "gateways": ["entrance"], "http": [{"route": [{"destination": {"host": "local.test"}}]}]}),
+    document("PeerAuthentication", "default", {"mtls": {"mode": "STRICT"}}),
+    document("VirtualService", "refused", {"hosts": ["refused.test"], "gateways": ["entrance"], "http": [{"route": [{"destination": {"host": "back"}}]}]}),
+)
 HOOK = "/usr/share/containers/oci/hooks.d/mesh-node.json"
 KEY = "/etc/mail-tls/privkey.pem"
 FILES = f"""
@@ -106,6 +117,21 @@ def check_kubeconfig(host):
     assert "PRIVATE KEY" in host.run(shlex.join([command, *arguments])).stdout
 
 
+def status_at_gateway(host: str) -> int:
+    with contextlib.closing(connect(GATEWAY)) as connection:
+        connection.request("POST", "/", b"a", {"host": host})
+        return connection.getresponse().status
+
+
+@contextlib.contextmanager
+def policies_and_loopback_hold() -> Iterator[None]:
+    """Only front may call back, so the gateway may not."""
+    with Load(lambda: (status_at_gateway("local.test"), status_at_gateway("refused.test")), pause=0.05) as load:
+        yield
+        load.advance(3)
+    assert set(load.results) == {(200, 403)}
+
+
 def check_attachment(hosts):
     """A restart runs the units of the attachment with the program that is installed now."""
     hosts[2].run("systemctl stop spare")
@@ -132,13 +158,17 @@ def test_the_last_release_is_set_up(hosts, issuer, written):
         host.run(f"mesh-node join {ask(hosts[0], 'token create')['token']}")
     for unit, (index, port, called) in UNITS.items():
         hosts[index].write(f"/etc/systemd/system/{unit}.service", f"[Service]\nUser=nobody\nExecStart=/usr/bin/python3 /opt/app.py 0.0.0.0 {port} {called}\n")
-        hosts[index].run(f"systemctl start {unit}; mesh-node attach {unit} --port {port} --now")
+        hosts[index].run(f"systemctl start {unit}; mesh-node attach {unit} --service-account {unit} --port {port} --now")
     hosts[0].run("mesh-node apply --wait -f -", input=f"{ROUTES}---\n{json.dumps(issuer)}")
+    hosts[0].run("systemd-run -q -u local python3 /opt/app.py 127.0.0.1 9004; mesh-node apply --wait -f -", input=OBJECTS)
     hosts[0].run(f"mesh-node cert keep mail.test --directory {os.path.dirname(KEY)} --run 'touch /opt/renewed' --install")
     hosts[0].run("mesh-node cluster kubeconfig --file /etc/mesh/root.kubeconfig")
     hosts[1].run("ln -s /bin/true /usr/local/bin/podman; mesh-node workload container-runtime install")
     hosts[1].run("mesh-node workload grant-user nobody --service granted")
     eventually(lambda: len(ask(hosts[0], "status")["consensus"]["voters"]) == 3, "all three vote", 120)
+    settle(hosts)
+    hosts[0].run("mesh-node policy allow front back")
+    eventually(lambda: (status_at_gateway("local.test"), status_at_gateway("refused.test")) == (200, 403), "the objects are in force", 60)
     written.update({host.name: host.run(FILES).stdout for host in hosts})
     check(hosts, written)
 
@@ -146,7 +176,7 @@ def test_the_last_release_is_set_up(hosts, issuer, written):
 @pytest.mark.parametrize(("package", "name"), [(package, name) for package in ("present", "released") for name in ("n1", "n2", "n3")])
 def test_a_host_gets_the_package(hosts, written, package, name):
     host, is_maintained = next(host for host in hosts if host.name == name), name == "n3"
-    with no_request_fails(GATEWAY):
+    with no_request_fails(GATEWAY), policies_and_loopback_hold():
         if is_maintained:
             host.run("mesh-node node maintenance begin")
         said = host.run(f"{INSTALL} /opt/{package}.deb").stdout
@@ -160,5 +190,7 @@ def test_a_host_gets_the_package(hosts, written, package, name):
         check(hosts, written)
         if name == "n1":
             check_kept_certificate(host)
+            said = host.run("mesh-node check", check=False).stdout
+            assert [words in said for words in ('"localEndpointNamespaces"', "revoke-permission")] == [package == "present"] * 2, said
         if name == "n3":
             check_attachment(hosts)

@@ -22,6 +22,9 @@ open class ProcessCluster {
   /// What nodes are started by, with their command line as further arguments.
   public var wrapper: [String] = []
 
+  /// The servers and files of these tests lie on the nodes' own host.
+  private static let permissions: String = #""fileRoots": ["/"], "socketRoots": ["/"], "localEndpointNamespaces": ["*"],"#
+
   /// - Parameters:
   ///   - gateways: nodes that are gateways; nil means all.
   ///   - settings: further keys of cluster.json, each followed by a comma.
@@ -43,7 +46,7 @@ open class ProcessCluster {
       """
       {
         "cluster": "proof",
-        "accessLog": "stdout", "config": ["seed"], \(settings)
+        "accessLog": "stdout", "config": ["seed"], \(settings) \(Self.permissions)
         "nodes": [
       \(list.joined(separator: ",\n"))
         ]

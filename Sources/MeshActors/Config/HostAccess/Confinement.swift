@@ -1,4 +1,5 @@
 import Cluster
+import Consensus
 import MeshCompiler
 import Networking
 import Primitives

@@ -148,8 +148,7 @@ public struct ClusterFile: Sendable {
     moduleHosts = try object.optionalStrings("moduleHosts") ?? []
     hostGrants = try HostGrants(of: &object)
     dnsHooks = try DNSHooks(of: &object)
-    // Files of earlier releases have this key.
-    _ = try object.optionalBool("hardened")
+    object.ignore("hardened")
     insecureRegistries = try object.optionalStrings("insecureRegistries") ?? []
     wasmtimeLibrary = try object.optionalString("wasmtimeLibrary")
     addressHook = try object.optionalString("addressHook")

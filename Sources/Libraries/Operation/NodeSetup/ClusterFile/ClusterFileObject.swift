@@ -6,7 +6,7 @@ struct ClusterFileObject {
   private let path: String
   private let what: String
   private let position: SourcePosition
-  private let entries: [YAMLEntry]
+  private var entries: [YAMLEntry]
   /// The keys that have been asked for, whether or not the object has them.
   private var readKeys: [String] = []
 
@@ -108,6 +108,9 @@ struct ClusterFileObject {
     }
     return Dictionary(items.map { ($0.key, $0.value.stringValue ?? "") }) { $1 }
   }
+
+  /// Accepts a key that stored files may have and that has no effect, without suggesting it.
+  mutating func ignore(_ key: String) { entries.removeAll { $0.key == key } }
 
   /// Rejects unknown keys, which are those that were never read.
   func finish() throws(ClusterFileError) {

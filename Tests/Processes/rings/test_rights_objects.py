@@ -1,9 +1,7 @@
-"""Hardens a cluster under load whose objects use files, sockets, scripts and local addresses. All of those are the test's own."""
+"""Upgrades an unhardened cluster under load whose objects use files, sockets, scripts and local addresses. All of those are the test's own."""
 
-import concurrent.futures
 import contextlib
 import http.client
-import json
 import pathlib
 import ssl
 import subprocess
@@ -11,6 +9,8 @@ import sys
 
 import needs
 import pytest
+from kubernetes_tools import API, routes
+from load import Load
 from mesh import eventually
 from objects import document, stream
 from replaceable import ReplaceableMesh
@@ -30,8 +30,8 @@ def entry(use, namespace, address, port, protocol="HTTP"):
     return document("ServiceEntry", use, spec, namespace)
 
 
-class HardeningMesh(ReplaceableMesh):
-    """`shop` gets leave for all that it uses, and `bank` for nothing. Their endpoints are the same, so that pools could be shared."""
+class UsingMesh(ReplaceableMesh):
+    """The cluster file permits `shop` all that it uses, and `bank` nothing. Their endpoints are the same, so that pools could be shared."""
 
     def prepare(self):
         self.files = pathlib.Path(self.directory, "files")
@@ -77,10 +77,10 @@ class HardeningMesh(ReplaceableMesh):
         """With all that the command says as its `stdout`."""
         return self.attempt(*arguments, node=node, stderr=subprocess.STDOUT, **options)
 
-    def works(self, use, namespace):
+    def works(self, use, namespace, node="n1"):
         host = f"{use}.{namespace}.example"
         port = {"file": TLS_PORT, "tcp": TCP_PORTS[namespace]}.get(use, PORT)
-        with contextlib.closing(http.client.HTTPConnection(self.addresses["n1"], port, timeout=30)) as client:
+        with contextlib.closing(http.client.HTTPConnection(self.addresses[node], port, timeout=30)) as client:
             try:
                 client.connect()
                 if use == "file":
@@ -93,8 +93,8 @@ class HardeningMesh(ReplaceableMesh):
             except (OSError, http.client.HTTPException):
                 return False
 
-    def working(self, namespace):
-        return {use for use in USES if self.works(use, namespace)}
+    def working(self, namespace, node="n1"):
+        return {use for use in USES if self.works(use, namespace, node)}
 
     def await_workloads(self):
         def sees_all(node):
@@ -102,17 +102,32 @@ class HardeningMesh(ReplaceableMesh):
 
         eventually(lambda: all(map(sees_all, self.addresses)), "four healthy workloads", 60)
 
-    def report(self):
-        done = self.ended("cluster", "harden", "-o", "json")
-        return done.returncode, json.loads(done.stdout)
+    def api(self, user: str) -> API:
+        return API(f"{self.directory}/{user}.kubeconfig")
+
+    def permissions(self, node: str = "n1") -> dict[str, list[str]]:
+        """For the text of each migrated permission, the arguments of the command that ends its remedy."""
+        problems = [one for one in self.json("status", node=node)["problems"] if one["code"] == "migrated_permission"]
+        return {one["text"]: one["remedy"].rpartition("mesh-node ")[2].split() for one in problems}
+
+    def replace(self, node: str, program: str) -> None:
+        """No call fails meanwhile, whatever its objects use."""
+        self.install(node, program)
+        self.program = program
+        with no_request_fails(self.address), Load(lambda: self.working("bank", node) & self.working("shop", node), pause=0.005) as load:
+            load.advance(1)
+            self.command("node", "reload", node=node)
+            load.advance(3)
+        assert [set(USES) - working for working in load.results if working != set(USES)] == []
+        self.await_workloads()
 
 
 @pytest.fixture(scope="module")
-def site(mesh_node, own_network):
+def site(last_release, own_network):
     needs.skip_if(own_network)
     needs.luajit()
     subprocess.run(["ip", "address", "add", f"{OWN}/32", "dev", "lo"], check=True)
-    with HardeningMesh(mesh_node, nodes=2) as site:
+    with UsingMesh(last_release, nodes=2, gateways=("n1", "n2")) as site:
         site.at_end.callback(subprocess.run, ["ip", "address", "del", f"{OWN}/32", "dev", "lo"])
         site.prepare()
         site.start()
@@ -124,37 +139,61 @@ def site(mesh_node, own_network):
         site.await_workloads()
         site.apply(*site.objects("shop"), *site.objects("bank"), node="n2")
         eventually(lambda: answers(site.addresses["n1"]) and site.working("shop") == site.working("bank") == set(USES), "all uses work")
+        eventually(lambda: site.working("shop", "n2") == site.working("bank", "n2") == set(USES), "all uses work at n2")
+        for user in ("earlier", "replaced"):
+            site.command("cluster", "kubeconfig", "--embed", "--user", user, "--file", f"{user}.kubeconfig")
+        assert site.json("cluster", "kubeconfig", "list")["kubeconfigs"] == []
         yield site
 
 
-def test_harden_shows_what_would_stop(site):
-    code, report = site.report()
-    stopped = {finding["subject"]: finding for finding in report["findings"] if finding["effect"] == "stops"}
-    entries = {f"ServiceEntry bank/{use}" for use in ("socket", "loopback", "own", "tcp")}
-    assert (code, report["hardened"], set(stopped)) == (79, False, entries | {"Gateway bank/uses", "TrafficExtension bank/script"})
-    assert stopped["ServiceEntry bank/socket"]["remedy"] == f'"socketRoots": ["{site.files}/bank/s"]'
-    assert stopped["ServiceEntry bank/own"]["nodes"] == ["n1", "n2"]
-    assert "the cluster is not hardened" in site.ended("check").stdout
+def test_the_upgrade_fails_no_call_and_keeps_what_the_last_release_accepts_meanwhile(site, mesh_node):
+    site.replace("n2", mesh_node)
+    # n1 is the only voter, and validates.
+    site.apply(entry("loopback", "mail", "127.0.0.1", site.port), node="n2")
+    assert any("namespace mail" in text for text in site.permissions("n2"))
+    site.replace("n1", mesh_node)
+    site.api("earlier")("GET", routes("default"))
 
 
-def test_a_stopped_node_keeps_the_cluster_open(site):
-    site.stop_node("n2")
-    done = site.ended("cluster", "harden", "--yes", node="n1")
-    assert done.returncode == 1 and "nothing was changed" in done.stdout and "n2 " in done.stdout, done.stdout
+def test_a_node_starts_with_the_permissions_without_a_quorum(site):
+    for node in ("n2", "n1"):
+        site.stop_node(node)
     site.start_node("n2")
+    eventually(lambda: site.working("bank", "n2") == set(USES), "n2 serves alone", 60)
+    site.start_node("n1")
     site.await_workloads()
-    eventually(lambda: answers(site.addresses["n1"]) and not site.report()[1]["missing"], "n2 is back")
+    eventually(lambda: site.ended("cluster", "kubeconfig", "list").returncode == 0 and answers(site.address), "n1 is back", 60)
 
 
-def test_hardening_fails_no_request_and_stops_what_it_said(site):
-    with no_request_fails(site.addresses["n1"]), concurrent.futures.ThreadPoolExecutor() as pool:
-        assert site.working("bank") == set(USES)
-        hardening = pool.submit(site.ended, "cluster", "harden", "--yes")
-        while not hardening.done():
-            assert site.working("shop") == set(USES)
-        assert hardening.result().returncode == 0, hardening.result().stdout
-        assert [site.json("status", node=node)["hardened"] for node in site.addresses] == [True, True]
-        assert (site.working("shop"), site.working("bank")) == (set(USES), set())
+def test_check_names_each_permission_and_later_objects_get_none(site):
+    site.apply(entry("named", "later", "db.example", 80), node="n2")
+    said = " ".join(site.ended("check", node="n1").stdout.split())
+    for key, value in [("socketRoots", f"{site.files}/bank/s"), ("fileRoots", f"{site.files}/bank/key"), ("scriptNamespaces", "bank"),
+                       ("localEndpointNamespaces", "bank"), ("localEndpointNamespaces", "mail")]:
+        assert f'"{key}": ["{value}"]' in said, said
+    assert "revoke-permission kubeconfigs" in said and "namespace later" not in said, said
+    for refused in (entry("new", "later", "127.0.0.1", site.port), entry("new", "later", f"unix://{site.files}/bank/s", 80)):
+        assert "MESH0040" in site.apply(refused, options=("-o", "json"), check=False)
+    assert "localEndpointNamespaces" in site.ended("cluster", "kubeconfig", "--namespace", "mail", "--file", "mail.kubeconfig").stdout
+
+
+def test_a_kubeconfig_without_a_record_ends_when_it_is_issued_again(site):
+    old = site.api("replaced")
+    watch = old.watch(routes("idle"), "")
+    site.command("cluster", "kubeconfig", "--embed", "--user", "replaced", "--file", "replaced.kubeconfig")
+    assert [event["object"]["code"] for event in watch] == [401]
+    old("GET", routes("default"), status=401)
+    for user in ("replaced", "earlier"):
+        site.api(user)("GET", routes("default"))
+
+
+def test_after_the_remedies_only_the_cluster_file_permits(site):
+    with no_request_fails(site.address):
+        for arguments in site.permissions().values():
+            site.command(*arguments)
+        eventually(lambda: not site.permissions() and not site.permissions("n2") and not site.working("bank"), "the permissions are gone")
+    assert site.working("shop") == set(USES)
+    site.api("earlier")("GET", routes("default"), status=401)
 
 
 def test_apply_names_the_missing_right_and_is_audited(site):
@@ -175,14 +214,15 @@ def test_a_link_does_not_lead_out_of_a_root(site):
     (site.files / "shop/link").symlink_to("../bank/s")
     site.apply(entry("socket", "shop", f"unix://{site.files}/shop/link", 80), node="n2")
     assert not site.works("socket", "shop")
-    assert any("a link out of its root" in finding["reason"] for finding in site.report()[1]["findings"])
 
 
-def test_a_node_starts_hardened_and_undo_opens_it(site):
+def test_a_restart_brings_no_permission_back_and_the_last_release_is_as_open_as_it_was(site, last_release):
     site.stop_node("n1")
     site.start_node("n1")
     eventually(lambda: site.works("own", "shop"), "the gateway is back", 60)
     assert site.working("bank") == set()
-    site.await_workloads()
-    eventually(lambda: site.ended("cluster", "harden", "--undo").returncode == 0, "the cluster is opened")
-    eventually(lambda: site.working("shop") == site.working("bank") == set(USES), "all uses work again")
+    site.program = last_release
+    for node in site.addresses:
+        site.install(node, last_release)
+        site.command("node", "reload", node=node)
+    eventually(lambda: site.working("shop") == site.working("bank") == set(USES), "all uses work again", 60)
