@@ -223,7 +223,8 @@ public distributed actor ConfigActor: MeshActor {
     var settings = references()
     settings.teams = state.rights.teamNames
     settings.trustDomain = WorkloadDomains(in: state, nodeDomain: snapshots.layout.settings.trustDomain).current
-    let host = HostAdmission(grants: hostGrants, control: state, cluster: cluster, caller: RemoteCall.caller ?? cluster.local.name)
+    let host = HostAdmission(
+      grants: hostGrants, control: state, cluster: cluster, caller: RemoteCall.caller ?? cluster.local.name)
     let decision = ConfigurationDecision.decide(
       change, state, &configuration, settings, cluster.secrets, now: wallSeconds(), host: host
     )

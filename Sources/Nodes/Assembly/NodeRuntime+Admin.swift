@@ -44,7 +44,6 @@ extension NodeRuntime: NodeControl {
 
   func leaveForGood() { askToLeave() }
 
-
   nonisolated func kubernetesAddress(opening: Bool) async throws -> SocketAddress? {
     try await opening ? kubernetes.open() : kubernetes.address
   }

@@ -3,6 +3,7 @@ import FeatureSupport
 import KubernetesAPI
 import MeshActors
 import MeshObjects
+import Primitives
 import Problems
 import SnapshotModel
 

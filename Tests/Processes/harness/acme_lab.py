@@ -138,7 +138,8 @@ class Door(Mesh):
     """Needs a network and mounts of its own: it takes ports 53, 80 and 443, and the host's resolver."""
 
     def __init__(self, program: str, nodes: int = 3) -> None:
-        super().__init__(program, nodes=nodes, gateways=("n1", "n2", "n3"), start_options=["--threads", "1"], reloads=True, **NO_PERMISSIONS)
+        super().__init__(program, nodes=nodes, gateways=("n1", "n2", "n3"), start_options=["--threads", "1"], reloads=True)
+        self.configure(**NO_PERMISSIONS | {"localEndpointNamespaces": ["default"]})
         hook = self.write("hook", f"""#!/bin/sh
 tee -a {self.directory}/hook.log | python3 -c 'import json, sys
 r = json.load(sys.stdin)

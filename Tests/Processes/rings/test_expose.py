@@ -267,4 +267,5 @@ def test_mistakes_are_named_and_change_nothing(door, arguments, code, words):
 
 def test_a_program_on_loopback_needs_no_permission(door):
     assert "leads to 127.0.0.1:8000" in door.command("expose", "127.0.0.1:8000", f"hard.{ZONE}", "--issuer", "pebble")
+    assert "127.0.0.1" in door.command("get", "serviceentry", "-n", "istio-system", "-o", "json")
     door.command("expose", "--remove", f"hard.{ZONE}")

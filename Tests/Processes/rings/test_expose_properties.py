@@ -3,7 +3,7 @@
 import contextlib
 
 import pytest
-from expose_lab import HOSTS, INSIDE, ISSUER, OUTSIDE, SECURE_PORT, ExposeLab, name_of, wildcard_of_team
+from expose_lab import HOSTS, INSIDE, OUTSIDE, SECURE_PORT, ExposeLab, name_of, wildcard_of_team
 from guard_lab import AT_GATEWAY, ISTIO_PORT, api_gateway, gateway, http_route, login, made, routes, rule, target, to, under
 from mesh import eventually
 from objects import document, stream

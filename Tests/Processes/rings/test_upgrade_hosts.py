@@ -2,7 +2,7 @@
 
 n1 has the gateway and keeps a certificate in files. n2 has the attached units front and back, and podman's hook.
 n3 has the attached unit spare, and is in maintenance whenever its package changes.
-The cluster was never hardened. Its policies are in force throughout, and it has a loopback endpoint and kubeconfigs without a record.
+The cluster was never hardened. Its policies are in force throughout, and it has a loopback endpoint and a kubeconfig without a record.
 """
 
 import base64

@@ -23,6 +23,10 @@ import Testing
     try ClusterFile(parsing: Array(text.utf8), path: "etc/cluster.json")
   }
 
+  @Test(arguments: [true, false]) func `a stored file with the key hardened opens`(value: Bool) throws {
+    #expect(try parse(Self.whole.replacing(#""shop","#, with: #""shop", "hardened": \#(value),"#)).nodes.count == 2)
+  }
+
   @Test func `a node has further gateways, and mistakes in them are named`() throws {
     func gateways(_ list: String) throws -> [GatewayDefinition] {
       try parse(Self.whole.replacing(#""gateway": true"#, with: #""gateway": true, "gateways": [\#(list)]"#)).nodes[0]

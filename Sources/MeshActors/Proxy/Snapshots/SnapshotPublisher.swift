@@ -257,7 +257,8 @@ public actor SnapshotPublisher {
     let control = controlToServe(view)
     let crashWatch = followed == nil ? crashWatch : nil
     var round = SnapshotRound(
-      control: control, domains: WorkloadDomains(in: control, nodeDomain: layout.settings.trustDomain), workloads: workloads, contexts: contexts)
+      control: control, domains: WorkloadDomains(in: control, nodeDomain: layout.settings.trustDomain), workloads: workloads,
+      contexts: contexts)
     for index in inputs.indices { inputs[index].begin(&round) }
     crashWatch?.roundBegan(with: round.control, isTrial: round.trial != nil)
 

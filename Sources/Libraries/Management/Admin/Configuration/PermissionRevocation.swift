@@ -5,6 +5,7 @@ import KubernetesAPI
 import MeshActors
 import MeshObjects
 import Primitives
+import SnapshotModel
 
 /// Takes back a permission that an upgrade has kept.
 struct PermissionRevocation {

@@ -269,10 +269,6 @@ extension NodeServices {
     TrafficSummary(cluster: cluster, overviewCache: state.overview, configurationReviewer: configurationReviewer)
   }
 
-  // MARK: Users
-
-  var userFindings: UserFindings { UserFindings(settings: settings, snapshots: snapshots, localWorkloads: workloads) }
-
   // MARK: Workloads
 
   var absentServices: AbsentServices { AbsentServices(cluster: cluster, snapshots: snapshots) }
