@@ -19,7 +19,8 @@ public struct ProxyState: Sendable {
   public var socketOwners: [String: SocketOwnership] = [:]
   /// Set while packet rules lead the connections to restricted ports of the host to the node.
   public var localCallers: LocalCallers?
-  public var confinement: HostConfinement
+  /// nil: every service may have local endpoints.
+  public var confinement: HostConfinement?
   /// nil: every user of the host may call through the ports of every workload.
   public var portUsers: PortUsers?
   /// By team, the bytes that its plug-ins and scripts may use together.
@@ -32,7 +33,7 @@ public struct ProxyState: Sendable {
     snapshot: MeshSnapshot, listeners: [ProxyListener] = [], identities: ProxyIdentities = ProxyIdentities(),
     keySets: [TokenRule.KeySource: JSONWebKeySet] = [:], options: ProxyOptions = ProxyOptions(),
     challenges: [GatewayChallenge] = [],
-    transparentWorkloads: Set<String> = [], confinement: HostConfinement = HostConfinement(), portUsers: PortUsers? = nil
+    transparentWorkloads: Set<String> = [], confinement: HostConfinement? = nil, portUsers: PortUsers? = nil
   ) {
     self.portUsers = portUsers
     self.confinement = confinement
