@@ -146,7 +146,7 @@ extension NodeParts {
       logins, features.gatewayVIPs, capture, ChallengeFeed(),
     ]
     let subscribers: [any SnapshotSubscriber] =
-      [capture, features.gatewayVIPs, features.keyServers, sites] + readers
+      [capture, features.gatewayVIPs, features.keyServers, features.restrictionWatchers, sites] + readers
     return SnapshotPublisher(
       cluster: cluster, runtime: proxy, layout: layout, remembered: remembered, inputs: inputs, subscribers: subscribers,
       crashWatch: CrashWatch(directory: directory, loop: cluster.links.loop) { [log] in log.note($0) },

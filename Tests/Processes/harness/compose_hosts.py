@@ -81,6 +81,10 @@ class DockerHost(shop.Host):
         eventually(lambda: sorted((name.split("-")[1], health) for name, health in self.workloads(namespace).items()) == wanted,
                    f"{namespace} has {', '.join(services)}", 180)
 
+    def await_release(self) -> None:
+        """Waits until the containers' connections no longer wait for the stopped node."""
+        eventually(lambda: not self.succeeds("pgrep -f 'mesh-node attach --[p]id'"), "no container is captured", 180)
+
     def logs(self) -> str:
         return self.run("journalctl -n 40 -o short-precise -u 'mesh-*' | cut -c 8-220; mesh-node workload list; docker ps -a", check=False).stdout
 

@@ -302,10 +302,39 @@ def test_a_stopped_engine_stays_stopped_and_a_reboot_brings_all_back(site):
     host.await_workloads("shop", *SERVICES)
 
 
+def test_restricted_ports_stay_closed_without_the_node(site):
+    """The policies of the task page leave only port 80 of web open to strangers."""
+    def answers(container, network, port):
+        return host.succeeds(f"timeout 3 bash -c ': </dev/tcp/{host.address_of(container, network)}/{port}'")
+
+    def calls_outside():
+        return host.reach("shop-web-1", outside=f"{OUTSIDE}:80")["outside"].endswith("200 Paid")
+
+    host = site.front
+    assert calls_outside()
+    host.apply(document("Sidecar", "default", {"outboundTrafficPolicy": {"mode": "REGISTRY_ONLY"}}, "shop"))
+    host.run("""cp /etc/mesh/cluster.json /root; echo typo >>/etc/mesh/cluster.json
+        systemctl kill -s KILL mesh-node; systemctl stop mesh-node""")
+    host.await_release()
+    assert answers("shop-web-1", "shop_front", 80) and not answers("shop-db-1", "shop_back", 6379) and not calls_outside()
+    # As at a boot: no rule is left, and the cluster file is unreadable.
+    host.run("""systemctl stop mesh-container@shop:compose; docker stop shop-db-1; nft delete table bridge mesh_closed_shop/compose
+        systemctl start mesh-container@shop:compose; docker start shop-db-1""")
+    eventually(lambda: host.succeeds("docker exec shop-db-1 redis-cli ping"), "the container reaches itself", 120)
+    assert not answers("shop-db-1", "shop_back", 6379)
+    host.run("cp /root/cluster.json /etc/mesh; systemctl start mesh-node")
+    host.await_workloads("shop", *SERVICES)
+    eventually(host.page, "the page is served", 120)
+    host.run("mesh-node delete --wait -n shop sidecar default")
+
+
 def test_containers_start_without_the_node_and_without_the_package(site):
     host = site.front
     # Scaling down has kept any of the replicas.
     api = min(host.workloads("shop"))
+    of_db = {"selector": {"matchLabels": {"app": "db"}}}
+    host.apply(document("PeerAuthentication", "db-is-open", {**of_db, "mtls": {"mode": "PERMISSIVE"}}, "shop"),
+               document("AuthorizationPolicy", "db-is-open", {**of_db, "rules": [{}]}, "shop"))
     host.run("systemctl stop mesh-node; docker run --rm -v /usr:/usr:ro base true")
     eventually(lambda: host.reach(api, db="db:6379")["db"] == "+PONG", "calls bypass the stopped node", 180)
     host.run("systemctl start mesh-node")

@@ -121,12 +121,16 @@ def test_strict_answers_no_call_that_the_firewall_drops(site):
     site.front.run("ufw delete deny 7003/tcp")
 
 
-def test_without_a_node_a_project_works_and_detach_opens_its_port(site):
+def test_without_a_node_restricted_ports_stay_closed_and_detach_opens_them(site):
     host = site.front
     remembered = host.text("docker exec matrix-back-1 getent ahostsv4 db").split()[0]
     assert remembered.startswith("240.240.")
     host.run("systemctl stop mesh-node")
-    eventually(lambda: host.text(f"docker exec matrix-back-1 {CELL} call db={remembered}:7000"), "the virtual address leads to db", 90)
+    host.await_release()
+    call = f"docker exec matrix-back-1 {CELL} call db={remembered}:7000"
+    assert not host.text(call)
+    host.run("mesh-node detach --compose matrix")
+    assert host.text(call) == "db", "the virtual address leads to db"
     assert not stranger_reaches(site, 7006)
     host.run("mesh-node detach twin")
     assert stranger_reaches(site, 7006) and not stranger_reaches(site, 7004)

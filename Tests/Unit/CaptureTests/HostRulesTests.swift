@@ -107,7 +107,8 @@ import Testing
     var rules = NamespaceRules(ofContainerWith: ports, exclusions)
     rules.datagramTargets = [try #require(IPAddress("240.240.0.7")): try #require(IPAddress("172.18.0.3"))]
     let selector = try ContainerSelector(name: "a")
-    let seal = ContainerGuard(selector, ports: ports ?? [], exclusions: exclusions, sealsOtherPorts: ports == nil).seal
+    let restriction = Restriction(ports: ports.map { PortSet($0) } ?? .all, isRegistryOnly: true)
+    let seal = ContainerGuard(selector, exclusions: exclusions).seal(restriction)
     #expect(cl_nft_try(rules.ruleset.replacement(reinjects: true) + seal.replacement) == 0)
     #expect(rules.capturesInbound == (ports != []))
   }

@@ -236,7 +236,8 @@ extension Problem.Code {
         remedy: "when the work is done, run there: mesh-node node maintenance end")
     case .attachedContainer:
       Entry(
-        .error, "An attached container is not captured, or could not be exposed under the host name that its label asks for.",
+        .error,
+        "An attached container is not captured, would be open without its node, or could not be exposed under the host name that its label asks for.",
         advice: "Follow the message. `journalctl -u 'mesh-container@*'` has the details.")
     case .captureBlocked:
       Entry(

@@ -124,6 +124,9 @@ enum Rule {
   }
 
   static func set(_ ports: [UInt16]) -> String { "{ \(ports.map(String.init).joined(separator: ", ")) }" }
+  static func set(_ ports: PortSet) -> String {
+    "{ \(ports.ranges.map { $0.count == 1 ? "\($0.lowerBound)" : "\($0.lowerBound)-\($0.upperBound)" }.joined(separator: ", ")) }"
+  }
 }
 
 extension AddressBlock {

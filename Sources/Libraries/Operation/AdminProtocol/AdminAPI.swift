@@ -1,4 +1,5 @@
 import MeshObjects
+import Primitives
 
 /// The routes of the admin socket (docs/reference/admin-socket.md). `AdminHandler.all` or a `NodeFeature` answers each.
 public enum AdminAPI {
@@ -70,6 +71,9 @@ public enum AdminAPI {
   public static let withdraw = Route<[String: String], Reply>("POST", "/v1/workloads/withdraw", .register)
   public static let updateWorkload: Route<WorkloadRequest, Reply> = Route("POST", "/v1/workloads/update", .administer)
   public static let reportAttachment: Route<AttachmentReport, Reply> = Route("POST", "/v1/workloads/report", .administer)
+  /// Each line has a restriction for each of the workloads, which need not run.
+  public static let restrictions: Route<[WorkloadRequest], JSONLines<[Restriction]>> = Route(
+    "POST", "/v1/workloads/restrictions", .administer)
   public static let detach: Route<[String: String], Reply> = Route("POST", "/v1/workloads/detach", .administer)
   public static let workloadCredentials = Route<NoBody, WorkloadCredentials>("GET", "/v1/workloads/credentials", .register)
   public static let gateways = Route<NoBody, [GatewayInfo]>("GET", "/v1/gateways", .read)

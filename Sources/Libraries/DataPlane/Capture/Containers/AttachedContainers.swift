@@ -1,6 +1,7 @@
 /// A set of containers attached as workloads, and the files of the systemd unit that watches them.
 public struct AttachedContainers: Hashable, Sendable {
   private static let optionsDirectory = "/etc/mesh/containers"
+  public static let stateDirectory: String = "/var/lib/mesh-containers"
 
   public let selector: ContainerSelector
 
@@ -15,6 +16,8 @@ public struct AttachedContainers: Hashable, Sendable {
   public var optionsFile: OptionsFile { OptionsFile(named: selector.instance, in: Self.optionsDirectory) }
   /// The arguments of `mesh-node attach --foreground`.
   public var arguments: [String] { optionsFile.arguments(in: "ATTACH_OPTIONS") }
+  /// The file with its `ContainerRestrictions`.
+  public var restrictionsPath: String { "\(Self.stateDirectory)/\(selector.instance).json" }
   public var dropInPath: String { "\(AttachedUnit.unitsDirectory)/\(unit).d/mesh.conf" }
 
   /// The contents of the files to write, by path.

@@ -1,45 +1,49 @@
 import Networking
 import Primitives
 
-/// The `--fail-closed` nftables rules for containers. No process owns the rules, so they persist while the mesh is down.
+/// The nftables rules that uphold a `Restriction` for containers. No process owns the rules, so they persist while the mesh is down.
 ///
-/// A container engine opens a container's ports before the mesh can enter the container's network namespace. Two tables close
-/// that gap. The `gate`, on the host, blocks connections to every veth interface that it has not admitted yet. A selected
-/// container is admitted once its own namespace has the `seal`, which allows only captured connections.
+/// A container's own namespace has the `seal`, which lets restricted traffic pass only if it is captured. So a seal changes
+/// nothing for a captured container. An engine opens a container's ports before the mesh can enter that namespace. The `gate`, on
+/// the host, therefore blocks connections to every veth interface that it has not admitted yet.
 ///
 /// Both tables drop a SYN instead of rejecting it, so the client retransmits the SYN and then finds the container captured.
 public struct ContainerGuard: Sendable {
-  private let tableName: String
-  private let ports: [UInt16]
-  private let exclusions: Exclusions
-  private let sealsOtherPorts: Bool
+  /// The state of the table on the host.
+  public struct Gate: Sendable, Equatable {
+    public let ports: PortSet
+    /// Unlike names and addresses, the indexes of interfaces are not reused.
+    let admitted: Set<UInt32>
 
-  /// - Parameter ports: the ports to guard. The gate blocks only these, because it also affects containers that are not attached.
-  public init(_ selector: ContainerSelector, ports: [UInt16], exclusions: Exclusions, sealsOtherPorts: Bool = false) {
-    self.sealsOtherPorts = sealsOtherPorts
-    tableName = Self.tableName(selector)
-    self.ports = ports
+    public init(ports: PortSet, admitting interfaces: Set<UInt32>) {
+      self.ports = ports
+      admitted = ports.isEmpty ? [] : interfaces
+    }
+  }
+
+  private let tableName: String
+  private let exclusions: Exclusions
+
+  public init(_ selector: ContainerSelector, exclusions: Exclusions = .none) {
+    tableName = "mesh_closed_" + selector.instance.replacing(":", with: "/")
     self.exclusions = exclusions
   }
 
-  private static func tableName(_ selector: ContainerSelector) -> String {
-    "mesh_closed_" + selector.instance.replacing(":", with: "/")
-  }
-
   /// A table that filters on bridges, and so covers published ports, host programs and neighbouring containers alike.
-  ///
-  /// - Parameter interfaces: the indexes of the admitted interfaces. Unlike names and addresses, indexes are not reused.
-  func gate(admitting interfaces: Set<UInt32>) -> PacketTable {
-    let unlessAdmitted = interfaces.isEmpty ? "" : "oif != { \(interfaces.sorted().map(String.init).joined(separator: ", ")) } "
-    let rules =
-      ports.isEmpty ? [] : ["tcp dport \(Rule.set(ports)) \(Rule.newConnection) oifname \"veth*\" \(unlessAdmitted)drop"]
-    return PacketTable(family: .bridge, name: tableName, isOwned: false, chains: [Chain("gate", .bridgePorts, rules)])
+  func table(_ gate: Gate) -> PacketTable {
+    let admitted: String = gate.admitted.sorted().map(String.init).joined(separator: ", ")
+    let unlessAdmitted: String = admitted.isEmpty ? "" : "oif != { \(admitted) } "
+    let rule: String = "tcp dport \(Rule.set(gate.ports)) \(Rule.newConnection) oifname \"veth*\" \(unlessAdmitted)drop"
+    return PacketTable(family: .bridge, name: tableName, isOwned: false, chains: [Chain("gate", .bridgePorts, [rule])])
   }
 
-  /// The table that allows only connections which the capture rules have redirected to the node.
-  var seal: PacketTable {
-    let scope = sealsOtherPorts ? InboundScope(listenersOf: nil, exclusions) : InboundScope(ports: ports, exclusions)
-    let inbound = scope?.uncaptured("drop") ?? []
+  /// The table that allows restricted connections only if the capture rules have redirected them to the node.
+  func seal(_ restriction: Restriction) -> PacketTable {
+    let scopes: [InboundScope] =
+      restriction.ports.isEmpty ? [] : [InboundScope(listenersOf: nil, exclusions)].compactMap(\.self)
+    let isRestricted: String = "\(Rule.newConnection) tcp dport \(Rule.set(restriction.ports))"
+    // A second TPROXY would take a captured SYN from the node, and give it to an application's transparent listener.
+    let isUncaptured: String = "\(isRestricted) meta priority != \(InboundRules.capturedPriority)"
     let redirected = Rule.set(PrivateNetwork.Port.calls + PrivateNetwork.Port.longNames)
     var outbound = ["meta mark \(PrivateNetwork.mark) accept", HoldRules.acceptDirect, "fib daddr type local accept"]
     outbound.append("ct status dnat meta l4proto tcp ct reply proto-src \(redirected) accept")
@@ -47,25 +51,44 @@ public struct ContainerGuard: Sendable {
     return PacketTable(
       name: tableName, isOwned: false,
       chains: [
-        Chain("time_wait", .prerouting, only: [Rule.newConnection], InboundScope.endTimeWait(for: [scope].compactMap(\.self))),
-        Chain("inbound", .beforeDelivery, only: [Rule.newConnection], inbound),
-        Chain("outbound", .output, only: [Rule.newConnection], outbound),
+        Chain("time_wait", .prerouting, only: [isUncaptured], InboundScope.endTimeWait(for: scopes)),
+        Chain("inbound", .beforeDelivery, only: [isRestricted], scopes.flatMap { $0.uncaptured("drop") }),
+        Chain("outbound", .output, only: [Rule.newConnection], restriction.isRegistryOnly ? outbound : []),
       ])
   }
 
-  public func loadGate(admitting interfaces: Set<UInt32>, by host: Nftables) throws(CaptureError) {
-    try host.run(gate(admitting: interfaces).replacement)
+  /// A gate without ports leaves no table.
+  public func load(_ gate: Gate, by host: Nftables) throws(CaptureError) {
+    if !gate.ports.isEmpty {
+      try host.run(table(gate).replacement)
+    } else if hasGate(host) {
+      try host.run(table(gate).removal)
+    }
   }
 
   public func hasGate(_ host: Nftables) -> Bool { (try? host.run("list table bridge \(tableName)")) != nil }
 
-  public func loadSeal(in network: NetworkNamespace) throws(CaptureError) { try network.nftables().run(seal.replacement) }
+  /// A restriction that forbids nothing leaves no table.
+  public func loadSeal(_ restriction: Restriction, in network: NetworkNamespace) throws(CaptureError) {
+    if restriction != Restriction() {
+      try network.nftables().run(seal(restriction).replacement)
+    } else if hasSeal(in: network) {
+      try network.nftables().run(seal(restriction).removal)
+    }
+  }
 
-  /// Removes the bridge table (`gate`) and all `seal` tables. Returns whether the bridge table existed.
+  public func hasSeal(in network: NetworkNamespace) -> Bool {
+    (try? network.nftables().run("list table inet \(tableName)")) != nil
+  }
+
+  public func liftSeals(besides kept: Set<NetworkNamespace>) {
+    for network in NetworkNamespace.others where !kept.contains(network) { try? loadSeal(Restriction(), in: network) }
+  }
+
+  /// Removes the gate and all seals. Returns whether the gate existed.
   @discardableResult
-  public static func lift(_ selector: ContainerSelector) -> Bool {
-    let name = tableName(selector)
-    for network in NetworkNamespace.others { _ = try? network.nftables().run("delete table inet \(name)") }
-    return (try? Nftables().run("delete table bridge \(name)")) != nil
+  public func lift() -> Bool {
+    liftSeals(besides: [])
+    return (try? Nftables().run("delete table bridge \(tableName)")) != nil
   }
 }

@@ -94,6 +94,9 @@ extension AdminHandler where Node == NodeServices {
       call.node.state.attachments.take(report, at: EventLoop.monotonicNow())
       return ["message": "noted"]
     },
+    AdminHandler(streaming: AdminAPI.restrictions) {
+      try $0.node.workloadRegistrar(for: nil).watchRestrictions(of: $0.request.decodedJSON(), on: $0.exchange)
+    },
     AdminHandler(AdminAPI.detach) { try await $0.node.workloadRegistrar(for: nil).detach($1) },
     AdminHandler(AdminAPI.probeGateway) { await $0.node.gatewayProbe.everywhere($1) },
     AdminHandler(AdminAPI.previewGateways) { try await $0.node.gatewayPreview.answer($1) },

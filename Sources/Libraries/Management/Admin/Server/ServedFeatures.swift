@@ -10,6 +10,7 @@ package final class ServedFeatures: Sendable {
   package let gatewayVIPs = GatewayVIPs()
   package let keyServers = KeyServers()
   package let guardObjects = GuardObjects()
+  package let restrictionWatchers: RestrictionWatchers = RestrictionWatchers()
   package let confinement: Confinement
   package let hostCapture: HostCapture
   package let attachedUnits: AttachedUnits

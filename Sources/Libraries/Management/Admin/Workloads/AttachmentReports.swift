@@ -18,12 +18,21 @@ public final class AttachmentReports: Sendable {
   private let entries: Mutex<[String: Entry]> = Mutex([:])
 
   func take(_ report: AttachmentReport, at now: Instant) {
-    let problems = report.problems.prefix(AttachmentReport.problemsMax).filter {
+    var problems = report.problems.prefix(AttachmentReport.problemsMax).filter {
       [.attachedContainer, .captureBlocked].contains($0.code) && $0.severity < .notReady
     }
+    if report.keepsRestrictions != true, let problem = Self.problem(ofOutdated: report.unit) { problems.append(problem) }
     entries.withLock {
       if $0.count < Self.followersMax || $0[report.unit] != nil { $0[report.unit] = Entry(problems: problems, received: now) }
     }
+  }
+
+  private static func problem(ofOutdated unit: String) -> Problem? {
+    guard let attached = AttachedContainers.all.first(where: { $0.unit == unit }), !attached.arguments.contains("--fail-closed")
+    else { return nil }
+    return Problem(
+      .attachedContainer, "\(attached.selector) is still attached by 0.6.0, so no policy holds there while the node is stopped",
+      severity: .warning, remedy: "at a time when its connections may end: systemctl restart \(unit)")
   }
 
   public func problems(at now: Instant) -> [Problem] {

@@ -3,6 +3,7 @@ import Capture
 import Cluster
 import Consensus
 import EnvoyAPI
+import FeatureSupport
 import FoundationEssentials
 import Glibc
 import HTTPCodec
@@ -124,6 +125,23 @@ struct WorkloadRegistrar {
       let namespace = try? DNSLabel(body["namespace"] ?? "default")
     else { throw AdminFailure.invalid("name the workload to \(verb)") }
     return WorkloadKey(namespace: namespace, name: name)
+  }
+
+  /// Streams what the policies would forbid for each workload, if it were registered.
+  func watchRestrictions(of requests: [WorkloadRequest], on exchange: HTTPExchange) throws {
+    guard requests.count <= ContainerRestrictions.subjectsMax else {
+      throw AdminFailure.invalid("ask about at most \(ContainerRestrictions.subjectsMax) workloads at once")
+    }
+    let records: [WorkloadRecord] = try requests.map { given in
+      var request: WorkloadRequest = given
+      if let group = request.group { try fill(&request, from: group) }
+      return try WorkloadRegistration(request, nodeAddress: node.settings.address, from: exchange.peer).standIn(on: node.name)
+    }
+    exchange.stream { [node] in
+      // A node that has just started may serve older policies than those that it has told of before.
+      _ = await node.catchingUp.isDone()
+      await node.features.restrictionWatchers.watch(records, in: node.snapshots) { exchange.send(json: $0) }
+    }
   }
 
   func detach(_ body: [String: String]) async throws -> [String: String] {

@@ -9,6 +9,8 @@ public struct AttachmentReport: Codable, Sendable, Equatable {
 
   public var unit: String
   public var problems: [Problem]
+  /// Whether restricted ports stay closed without a node. Nil from a watcher of 0.6.0.
+  public var keepsRestrictions: Bool? = true
 
   public init(unit: String, problems: [Problem]) {
     self.unit = unit

@@ -19,14 +19,12 @@ struct AttachOptions {
 
   /// - Parameter defaults: options in the form `--name=value`. Each applies unless `arguments` has that option.
   init(_ arguments: Arguments, defaults: [String]) throws {
-    let file = try ClusterFile.load(arguments)
-    let path = try existingPath(file.path)
-    let node = try file.chosenNode(arguments)
+    let node = try AttachedNode(arguments)
     let given = Self.all.flatMap { option in
       arguments.flag(option.name) ? ["--\(option.name)"] : arguments.allValues(option.name).map { "--\(option.name)=\($0)" }
     }
     let named = Set(given.map { $0.prefix { $0 != "=" } })
-    place = ["--config=\(path)", "--node=\(node.name)"]
+    place = node.place
     run = place + defaults.filter { !named.contains($0.prefix { $0 != "=" }) } + given
     request = try WorkloadRequest(Arguments(run, for: .run))
     try Server.code.validate(request, nodeAddress: node.address)

@@ -42,9 +42,8 @@ extension AttachedContainers {
       throw CommandFailure("systemd does not run here; keep this command running with --foreground")
     }
     let containers = all.filter(plan.selects)
-    let failsClosed: Bool = plan.guardRules != nil
     let arePortsKnown: Bool = !containers.isEmpty || plan.arguments.contains { $0.hasPrefix("--port=") }
-    if failsClosed, !arePortsKnown {
+    if plan.failsClosed, !arePortsKnown {
       throw UsageError("there is no such container yet; say which ports --fail-closed should protect: --port PORT")
     }
     try refuseSecondAttachment(of: containers, among: plan.engine)
@@ -56,7 +55,6 @@ extension AttachedContainers {
     for (path, text) in files(arguments: arguments, socketUnit: plan.engine.socketUnit) { try UnitFile.write(text, to: path) }
     try Systemctl.run("enable", unit)
     try Systemctl.run("restart", unit)
-    if !failsClosed { ContainerGuard.lift(selector) }
     try await comparison.requireSame(unit: unit)
     let absence = containers.isEmpty ? "there is none yet" : "none runs"
     let state =
@@ -149,9 +147,9 @@ extension AttachedContainers {
 
   func requireAttached() throws {
     if Self.all.contains(self) { return }
-    // `attach --foreground` leaves only its fail-closed rules behind. They are removed here, and count as an attachment.
-    let hadGuardRules: Bool = ContainerGuard.lift(selector)
-    if hadGuardRules { return }
+    // `attach --foreground` leaves only its guard behind, which counts as an attachment.
+    let hadGate: Bool = ContainerGuard(selector).lift()
+    if hadGate || access(restrictionsPath, F_OK) == 0 { return }
     let attached = Self.all.map(\.selector.option).joined(separator: ", ")
     throw CommandFailure("\(selector) is not attached; \(attached.isEmpty ? "no container is" : "these are: \(attached)")")
   }
@@ -160,7 +158,9 @@ extension AttachedContainers {
   func detach() throws {
     if Systemctl.isRunning { _ = try? Systemctl.run("stop", unit) }
     _ = try? Systemctl.run("disable", unit)
-    ContainerGuard.lift(selector)
+    ContainerGuard(selector).lift()
+    // Its directory stays, since the units of other attachments have it mounted.
+    unlink(restrictionsPath)
     for path in [dropInPath, optionsFile.path] { try UnitFile.remove(path) }
     if Systemctl.isRunning { try Systemctl.run("daemon-reload") }
   }

@@ -40,7 +40,8 @@ final class ContainerFollower {
   /// Capturing a container takes less than this, even on a busy host.
   private static let captureGracePeriod: Duration = .seconds(10)
 
-  private let plan: ContainerPlan
+  private var plan: ContainerPlan
+  private let keeper: GuardKeeper
   private let watch: EngineWatch
   private let path: String = "\(FollowerSocket.directory)/\(getpid()).sock"
   /// The watched containers, keyed by the PID of each.
@@ -60,6 +61,7 @@ final class ContainerFollower {
 
   init(_ plan: ContainerPlan) throws {
     self.plan = plan
+    keeper = try GuardKeeper(plan)
     watch = try EngineWatch(plan)
     predecessors = Predecessors(plan)
   }
@@ -71,22 +73,27 @@ final class ContainerFollower {
     // Notify systemd now, since at boot containers start only once this unit is ready.
     ServiceManager.notify("READY=1")
     while !Signals.pending().contains(where: [SIGTERM, SIGINT, SIGHUP].contains) {
+      plan.node.retryAfterFailure()
       reapChildren()
       let update = watch.takeNews()
       take(update)
       while let (connection, process) = listener.accept() { admit(connection, of: process) }
       readRuntimes()
       readReports()
+      keeper.update(followed.values.map(\.container), update, plan)
       releaseWithoutNode()
-      let reasons = [update.problem].compactMap(\.self) + followed.keys.sorted().compactMap(reconcile)
+      let reasons = [plan.node.failure, update.problem].compactMap(\.self) + followed.keys.sorted().compactMap(reconcile)
       updatePredecessors()
       let unexposed = exposure.reconcile(followed.values.filter(\.report.isRegistered).map(\.container), plan)
-      log(reasons + unexposed.map(\.text))
-      if .now >= nextReport { tellNode(besides: unexposed) }
+      let problems: [Problem] = unexposed + keeper.failures.map { Problem(.attachedContainer, $0) }
+      log(reasons + problems.map(\.text))
+      if .now >= nextReport { tellNode(besides: problems) }
       let sockets = newRuntimes + followed.values.flatMap { [$0.link, $0.waiting] }.compactMap(\.self)
-      Signals.wait(
-        on: [listener.descriptor, watch.descriptor] + sockets.map(\.descriptor), timeout: min(Self.tick, addresses.pause))
+      let descriptors: [Int32] = [listener.descriptor, watch.descriptor, keeper.stream.descriptor].compactMap(\.self)
+      Signals.wait(on: descriptors + sockets.map(\.descriptor), timeout: min(Self.tick, addresses.pause, keeper.stream.pause))
     }
+    // A policy may have arrived together with the signal.
+    keeper.update(followed.values.map(\.container), EngineWatch.News(), plan)
     tellNode([])
     var children = followed.values.compactMap(\.child) + predecessors.children
     for child in children { child.signal(SIGTERM) }
@@ -195,10 +202,10 @@ final class ContainerFollower {
       registered: Set(running.filter(\.report.isRegistered).map { plan.workloadName(of: $0.container) }))
   }
 
-  /// As for a unit, traffic bypasses the mesh while the node is stopped, unless `--fail-closed` forbids that.
+  /// As for a unit, traffic bypasses the mesh while the node is stopped, as far as the seals let it.
   private func releaseWithoutNode() {
     let waiting = followed.values.filter { !$0.report.isRegistered }.compactMap(\.child)
-    let failsOpen: Bool = plan.guardRules == nil
+    let failsOpen: Bool = !plan.failsClosed && keeper.areSealed
     guard failsOpen, !waiting.isEmpty, !plan.client.isListening else {
       // The grace period runs only while a child waits for a node that is down.
       nodeLastSeen = .now
@@ -237,7 +244,8 @@ final class ContainerFollower {
       return obstacle
     }
     // Unless fail-closed, do not capture while the node is down: the container's connections would hang.
-    guard plan.guardRules != nil || plan.client.isListening else {
+    guard plan.node.failure == nil else { return nil }
+    guard plan.failsClosed || plan.client.isListening else {
       return "\(entry.container.name) waits for node \(plan.client.node)"
     }
     entry.network = entry.container.network

@@ -1,7 +1,6 @@
 import AdminProtocol
 import Capture
 import Networking
-import NodeSetup
 import Primitives
 import SnapshotModel
 
@@ -15,16 +14,17 @@ struct ContainerPlan {
 
   let selector: ContainerSelector
   let engine: ContainerEngine
-  let client: AdminClient
+  var node: AttachedNode
   let workloads: Workloads
   let namespace: String
-  /// Set only with `--fail-closed`.
-  let guardRules: ContainerGuard?
+  let failsClosed: Bool
+  let exclusions: Exclusions
+  /// The captured ports that the options name.
+  let declaredPorts: [UInt16]
   /// The arguments of `attach`, except those that select the containers.
   let arguments: [String]
   /// The arguments that are passed on to each `attach --pid`.
   private let shared: [String]
-  private let nodeAddress: IPAddress
   private let onlyProject: String?
   private let ignoresEngineHealth: Bool
   private let guardsAllPorts: Bool = GuardedPorts.inEnvironment != .declared
@@ -33,10 +33,7 @@ struct ContainerPlan {
   init(_ selector: ContainerSelector, _ given: Arguments, engine: ContainerEngine, containers: [EngineContainer]) throws {
     self.selector = selector
     self.engine = engine
-    let file = try ClusterFile.load(given)
-    let node = try file.chosenNode(given)
-    client = AdminClient(of: node, in: file)
-    nodeAddress = IPAddress(node.address) ?? .any
+    node = try AttachedNode(given)
     let flags = given.flag("ignore-health") ? ["--ignore-health"] : []
     ignoresEngineHealth =
       !flags.isEmpty || ["health-path", "health-grpc", "health-exec", "health-port"].contains { given.value($0) != nil }
@@ -60,9 +57,10 @@ struct ContainerPlan {
       ports = options.request.ports
       address = options.request.address
     }
-    let captured = capture.exclusions.capturedPorts(of: ports, listeningAt: try address.map(Command.applicationAddress) ?? .any)
-    let rules = ContainerGuard(selector, ports: captured, exclusions: capture.exclusions, sealsOtherPorts: guardsAllPorts)
-    guardRules = capture.failsClosed ? rules : nil
+    declaredPorts = capture.exclusions.capturedPorts(
+      of: ports, listeningAt: try address.map(Command.applicationAddress) ?? .any)
+    exclusions = capture.exclusions
+    failsClosed = capture.failsClosed
     for container in containers.filter(selects) {
       if let obstacle = obstacle(container) { throw CommandFailure(obstacle) }
     }
@@ -109,6 +107,9 @@ struct ContainerPlan {
     return projects.first
   }
 
+  var client: AdminClient { node.client }
+  private var nodeAddress: IPAddress { IPAddress(node.address) ?? .any }
+
   /// The options that name the cluster file and the node.
   var place: [String] { shared.filter { $0.hasPrefix("--config=") || $0.hasPrefix("--node=") } }
 
@@ -151,8 +152,36 @@ struct ContainerPlan {
   }
 
   private func runArguments(_ container: EngineContainer) -> [String] {
-    let ofService: [String] = if case .project(let project) = workloads { project.arguments(for: container) } else { [] }
-    return shared.filter { $0 != "--fail-closed" } + ofService + ["--name=\(workloadName(of: container))"]
+    runArguments(with: ownArguments(of: container)) + ["--name=\(workloadName(of: container))"]
+  }
+
+  private func runArguments(with own: [String]) -> [String] { shared.filter { $0 != "--fail-closed" } + own }
+
+  /// The arguments that are particular to the container's service.
+  func ownArguments(of container: EngineContainer) -> [String] {
+    if case .project(let project) = workloads { project.arguments(for: container) } else { [] }
+  }
+
+  /// The `ownArguments` of `ContainerRestrictions.anyService`.
+  var argumentsOfAnyService: [String] { isOfProject ? ["--service=any-service", "--service-account=any-service"] : [] }
+
+  /// The container's service in `ContainerRestrictions`.
+  func key(of container: EngineContainer) -> String {
+    isOfProject ? ComposeProject.service(of: container) : ContainerRestrictions.anyService
+  }
+
+  func validRequest(with own: [String]) throws -> WorkloadRequest {
+    // A name does not matter to policies, but the default one may be too long.
+    let request = try WorkloadRequest(Arguments(runArguments(with: own) + ["--name=stand-in"], for: .run))
+    try Server.code.validate(request, nodeAddress: "127.0.0.1")
+    return request
+  }
+
+  /// The ports at which the container's `attach --pid` captures calls, unless they are excluded.
+  func capturedPorts(of container: EngineContainer) -> PortSet {
+    if container.network?.isRootless == true, !failsClosed { return .empty }
+    if otherPorts(of: container) != nil { return .all }
+    return PortSet(isOfProject ? (try? request(for: container).ports) ?? [] : declaredPorts)
   }
 
   /// The arguments of `attach --pid` for the container.

@@ -11,7 +11,9 @@ struct ContainerProblems {
 
   func uncaptured(_ container: EngineContainer) -> Problem {
     let text = plan.obstacle(container) ?? "the container \(container.name) is attached, but not captured"
-    return Problem(.attachedContainer, "\(text); no policy applies to it", remedy: "journalctl -u \(unit)")
+    let canBeSealed: Bool = container.network.map { !$0.isOwn && !$0.isRootless } ?? true
+    let effect: String = canBeSealed ? "its traffic bypasses the mesh, or is blocked by a policy" : "no policy applies to it"
+    return Problem(.attachedContainer, "\(text); \(effect)", remedy: "journalctl -u \(unit)")
   }
 
   func blocked(_ container: EngineContainer) -> Problem {

@@ -5,7 +5,7 @@ import Networking
 import Primitives
 import Synchronization
 
-/// Asks the engine about the selected containers whenever something has changed, and keeps the rules of `--fail-closed`.
+/// Asks the engine about the selected containers whenever something has changed.
 ///
 /// It has a thread of its own: the engine does not answer for a container that is starting, and that start may wait for `ContainerFollower`.
 final class EngineWatch: @unchecked Sendable {
@@ -15,11 +15,13 @@ final class EngineWatch: @unchecked Sendable {
     var containers: [EngineContainer]?
     /// The addresses of all of the engine's containers, by name. Set together with `containers`.
     var addressesInUse: [String: [String]] = [:]
+    /// The host's interfaces from just before the list. Set together with `containers`.
+    var interfaces: Set<UInt32> = []
     var signals: [EngineEvent] = []
     var problem: String?
   }
 
-  /// The interval between the cheap checks of the host's interfaces and the fail-closed rules.
+  /// The interval between the cheap checks of the host's interfaces.
   private static let tick: Duration = .seconds(1)
   /// The interval at which the engine is polled while no change is signalled.
   private static let quietInterval: Duration = .seconds(30)
@@ -33,8 +35,6 @@ final class EngineWatch: @unchecked Sendable {
 
   // Confined to the thread.
   private let plan: ContainerPlan
-  /// The rules of `--fail-closed`, and the host's nftables; nil without that option.
-  private let failClosed: (rules: ContainerGuard, host: Nftables)?
   private var events: BlockingConnection?
   private var unread: [UInt8] = []
   private var interfaces: Set<UInt32> = []
@@ -42,8 +42,6 @@ final class EngineWatch: @unchecked Sendable {
 
   init(_ plan: ContainerPlan) throws {
     self.plan = plan
-    failClosed = try plan.guardRules.map { ($0, try Nftables()) }
-    if let failClosed { try failClosed.rules.loadGate(admitting: [], by: failClosed.host) }
     (descriptor, wakeDescriptor) = try Socket.pair()
   }
 
@@ -62,8 +60,7 @@ final class EngineWatch: @unchecked Sendable {
 
   private func run() {
     while true {
-      // `readEvents` and `restoreGate` do their work, and each says whether the containers have to be listed again.
-      if readEvents() || restoreGate() || interfaces != NetworkNamespace.ownInterfaces || .now >= nextLook { look() }
+      if readEvents() || interfaces != NetworkNamespace.ownInterfaces || .now >= nextLook { look() }
       var entry = pollfd(fd: events?.descriptor ?? -1, events: Int16(POLLIN), revents: 0)
       _ = poll(&entry, 1, Int32(Self.tick.inMilliseconds))
     }
@@ -87,14 +84,7 @@ final class EngineWatch: @unchecked Sendable {
     return true
   }
 
-  /// Restores the fail-closed rules. Returns whether another program had removed them.
-  private func restoreGate() -> Bool {
-    guard let failClosed, !failClosed.rules.hasGate(failClosed.host) else { return false }
-    try? failClosed.rules.loadGate(admitting: [], by: failClosed.host)
-    return true
-  }
-
-  /// Lists the containers, updates the fail-closed rules for them, and passes the list on. After a failure it retries soon.
+  /// Lists the containers, and passes the list on. After a failure it retries soon.
   private func look() {
     // Read the interfaces before querying the engine. The engine locks a container while starting it, so its later reply
     // includes every selected container that has one of these interfaces. No such container is then taken for an unselected one.
@@ -105,15 +95,12 @@ final class EngineWatch: @unchecked Sendable {
       guard !plan.engine.isStopped else { throw CommandFailure("the container engine is stopped") }
       if events == nil { events = try? plan.engine.events() }
       let containers = try plan.engine.containers(plan.selector).filter(plan.selects)
-      if let failClosed {
-        for network in containers.compactMap(\.network) where !network.isOwn { try failClosed.rules.loadSeal(in: network) }
-        try failClosed.rules.loadGate(admitting: interfaces, by: failClosed.host)
-      }
       let addresses = try plan.engine.addressesInUse()
       if events != nil { nextLook = .now + Self.quietInterval }
       tell {
         $0.containers = containers
         $0.addressesInUse = addresses
+        $0.interfaces = interfaces
         $0.problem = nil
       }
     } catch {

@@ -72,7 +72,7 @@ extension EngineContainer {
   }
 
   /// The listening ports, except those that look ephemeral.
-  fileprivate var openPorts: Set<UInt16> {
+  var openPorts: Set<UInt16> {
     let grpcPort: UInt16 = 50_051
     return listeningPorts.filter { !EphemeralPorts.ofContainers.contains($0) || $0 == grpcPort }
   }
