@@ -30,24 +30,6 @@ struct InboundScope: Hashable, Sendable {
 
   /// Selects connections by their listening socket. The kernel looks that up for each SYN, so a port is in scope as soon as it opens.
   ///
-  /// - Parameters:
-  ///   - group: the cgroup whose listeners are selected; nil for every listener of the network.
-  ///   - only: the ports to select; nil for all ports.
-  init?(listenersOf group: ControlGroup?, only: [UInt16]? = nil, except: [UInt16] = [], _ exclusions: Exclusions) {
-    guard only?.isEmpty != true else { return nil }
-    let spared = Set(except + exclusions.inboundPorts).sorted()
-    let parts = [
-      Rule.newConnection, only.map { "tcp dport \(Rule.set($0))" }, spared.isEmpty ? nil : "tcp dport != \(Rule.set(spared))",
-      // Match any socket, transparent or not, since an application's listener may be transparent too.
-      group?.match ?? "socket transparent <= 1",
-    ]
-    kind = group == nil ? .allListeners : .someListeners
-    match = parts.compactMap(\.self).joined(separator: " ")
-    self.exclusions = exclusions
-  }
-
-  /// Selects the connections to some ports by their listening socket. Nil without a port.
-  ///
   /// - Parameter group: the cgroup whose listeners are selected; nil for every listener of the network.
   init?(listenersOf group: ControlGroup?, at ports: PortSet, _ exclusions: Exclusions) {
     let ports: PortSet = ports.subtracting(PortSet(exclusions.inboundPorts))
