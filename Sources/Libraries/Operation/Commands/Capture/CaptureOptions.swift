@@ -39,7 +39,7 @@ struct CaptureOptions {
   static let all: [CommandOption] = [
     .value("exclude", "PORT|CIDR", "do not capture outbound traffic to this port or these addresses; repeatable"),
     .value("exclude-inbound", "PORT|CIDR", "do not capture inbound traffic to this port or from these addresses; repeatable"),
-    .flag("fail-closed", "refuse its connections while no node runs (default: they bypass the mesh)"),
+    .flag("fail-closed", "refuse all its connections while no node runs, not only those that policies restrict"),
   ]
 
   let exclusions: Exclusions
