@@ -46,7 +46,7 @@ extension ProxyListener.Kind {
 
 /// Enforces `PortUsers` on the clients of one worker.
 final class PortUserCheck {
-  private let owners = SocketOwners()
+  let owners = SocketOwners()
 
   /// Whether the client's OS user may connect. A client whose user the kernel cannot report is rejected.
   func admits(
@@ -55,7 +55,7 @@ final class PortUserCheck {
   ) -> Bool {
     let owner = peer.ip == nil ? try? socket.peerCredentials().user : owners.owner(ofClient: peer, connectedTo: local)
     guard let owner else { return false }
-    if port.users?.contains(owner) == true { return true }
+    if Self.admits(owner, on: port, in: state) { return true }
     let denial = Self.denial(of: owner, on: port)
     state.portUsers?.denied(denial)
     if port.isPlainHTTP { Self.respond(denial, on: socket) }
@@ -64,11 +64,16 @@ final class PortUserCheck {
 
   /// Whether a connection that was accepted before the cluster was hardened belongs to a disallowed user.
   func isForeign(_ caller: DownstreamConnectionInfo, in state: ServingState) -> Bool {
-    guard let users = caller.port.users, let owner = owners.owner(ofClient: caller.address, connectedTo: caller.localAddress),
-      !users.contains(owner)
+    guard caller.port.users != nil, let owner = owners.owner(ofClient: caller.address, connectedTo: caller.localAddress),
+      !Self.admits(owner, on: caller.port, in: state)
     else { return false }
     state.portUsers?.denied(Self.denial(of: owner, on: caller.port))
     return true
+  }
+
+  /// A program calls as soon as it has changed its user or opened its port, so the workload is asked about a user that is not listed.
+  private static func admits(_ user: uid_t, on port: ListeningPort, in state: ServingState) -> Bool {
+    port.users?.contains(user) == true || state.application(ofLocal: port.localWorkload)?.runs(as: user) == true
   }
 
   private static func denial(of user: uid_t, on port: ListeningPort) -> DeniedAction {
