@@ -68,6 +68,8 @@ final class ServingState: Sendable {
   let inboundTargets: InboundTargets
   let localCallers: LocalCallers?
   let workloadAddresses: Lazy<WorkloadAddresses>
+  /// Parallel to `snapshot.localWorkloads`.
+  private let applications: [(any ApplicationOwnership)?]
   let clientAddresses: ClientAddresses
   let otherPorts: OtherPortListeners
   let portUsers: PortUsers?
@@ -135,6 +137,10 @@ final class ServingState: Sendable {
       byWorkload[workload.workload] = index
     }
     sourceNumbers = snapshot.localWorkloads.map { SourceNumbers.number($0, in: state.snapshot) }
+    applications = state.snapshot.localWorkloads.map { local in
+      state.snapshot.workloads.indices.contains(local.workload)
+        ? state.application(state.snapshot.workloads[local.workload].key) : nil
+    }
     localByKey = ByteTable(local)
     let targets = InboundTargets(state.snapshot)
     inboundTargets = targets
@@ -180,6 +186,10 @@ final class ServingState: Sendable {
     }
     // Clusters with TLS settings are compiled eagerly, so checking only compiled clusters is enough.
     return Set(snapshot.clusters.indices.lazy.compactMap { snapshot.clusters.ifInUse($0)?.tls }.filter(\.originates))
+  }
+
+  func application(ofLocal index: Int) -> (any ApplicationOwnership)? {
+    applications.indices.contains(index) ? applications[index] : nil
   }
 
   func localWorkload(key: String) -> Int? { localByKey[Array(key.utf8)] }
