@@ -55,16 +55,13 @@ final class PortUserCheck {
   ) -> Bool {
     let owner = peer.ip == nil ? try? socket.peerCredentials().user : owners.owner(ofClient: peer, connectedTo: local)
     guard let owner else { return false }
-    if Self.admits(owner, on: port, in: state) { return true }
+    if port.users?.contains(owner) == true { return true }
+    // A program calls as soon as it has changed its user or opened its port, which is before a snapshot can list that user.
+    if state.application(ofLocal: port.localWorkload)?.runs(as: owner) == true { return true }
     let denial = Self.denial(of: owner, on: port)
     state.portUsers?.denied(denial)
     if port.isPlainHTTP { Self.respond(denial, on: socket) }
     return false
-  }
-
-  /// A program calls as soon as it has changed its user or opened its port, so the workload is asked about a user that is not listed.
-  private static func admits(_ user: uid_t, on port: ListeningPort, in state: ServingState) -> Bool {
-    port.users?.contains(user) == true || state.application(ofLocal: port.localWorkload)?.runs(as: user) == true
   }
 
   private static func denial(of user: uid_t, on port: ListeningPort) -> DeniedAction {
