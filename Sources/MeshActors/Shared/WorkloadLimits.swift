@@ -20,4 +20,13 @@ public enum WorkloadLimits {
   static let tokenSeconds: Int64 = 300
   /// The most ancestors searched for the process that registered an application. Shells and runtimes add a few.
   public static let lineageMax = 64
+  /// How long a user counts as an application's before that is verified again. systemd gives a `DynamicUser=` to other units later.
+  static let userVerifiedFor: Duration = .seconds(5)
+  /// After a search for a user's process has failed, that user is in debt for this multiple of the search's CPU time.
+  static let searchDebtFactor: Int = 50
+  /// No search is made for a user with more debt, nor for a further user while so many are in debt.
+  static let searchDebtMax: Duration = .seconds(5)
+  static let searchDebtorsMax: Int = 16
+  /// How long a refused connection to a stranger is reported, if no health check looks at its address.
+  static let strangerReportedFor: Duration = .seconds(60)
 }

@@ -11,6 +11,7 @@ public struct WorkloadNeeds: Sendable {
   public var captures: [WorkloadKey: NetworkCapture] = [:]
   public var hostCaptures: [WorkloadKey: HostCaptureSettings] = [:]
   public var users: [WorkloadKey: WorkloadUsers] = [:]
+  public var applications: [WorkloadKey: ApplicationOwners] = [:]
   /// The service accounts that need certificates, each with a workload that proves that this node hosts it.
   public var accounts: [AccountKey: WorkloadKey] = [:]
 }

@@ -8,22 +8,21 @@ public struct WorkloadUsers: Sendable, Hashable {
   public var isGranted = false
   /// The application's user, and the users named by `--allow-user`.
   public var own: Set<uid_t> = [geteuid()]
+  /// The other users that were found to own the application's listeners.
+  public var owners: Set<uid_t> = []
   /// Whether `--any-user` admits every user of the host.
   public var admitsAll = false
 
   public init() {}
 
   /// The users that count as the application itself. They reach its ports without passing its policies.
-  public var ofApplication: Set<uid_t> { own }
+  public var ofApplication: Set<uid_t> { own.union(owners) }
 
   /// The users that may call through the workload's ports in a hardened cluster; nil means all.
   ///
   /// Root is one of them, unless the node runs as root: the node connects to the ports that others register.
   public var ofPorts: Set<uid_t>? {
     if admitsAll { return nil }
-    return geteuid() == 0 ? own : own.union([0])
+    return geteuid() == 0 ? ofApplication : ofApplication.union([0])
   }
-
-  /// Whether a process of the workload may have its keys and configuration in a hardened cluster.
-  public func admits(_ user: uid_t) -> Bool { admitsAll || user == 0 || user == registrar || own.contains(user) }
 }

@@ -64,7 +64,7 @@ extension NodeRuntime {
       BackgroundJob { await ControlKeyFile(in: self.parts.directory).follow(self.cluster) },
       BackgroundJob { await UnusedMark(in: self.parts.directory).removeOnceUsed(by: self.cluster) },
       ReplacedProcessWatch(replaced: features.replaced),
-      StoppedUnitWatch(snapshots: snapshots, units: features.attachedUnits),
+      StoppedUnitWatch(snapshots: snapshots, units: features.attachedUnits, workloads: workloads),
       CaptureWatch(rules: features.hostCapture, workloads: workloads, snapshots: snapshots),
       PortOwnerQuestions(owners: proxy.portOwners, system: system),
       AttachmentProblems(reports: adminState.attachments),

@@ -188,7 +188,7 @@ def test_harden_foresees_other_users_and_then_refuses_them(host):
         own.sendall(b"GET http://web:9080/ HTTP/1.1\r\nhost: web:9080\r\n\r\n")
         assert own.recv(12) == b"HTTP/1.1 200"
 
-    assert child_asks().count("the workload's own user") == 2
+    assert "grpc-status: 7" not in child_asks()
     for user, port, status in [(WEB, host.web, 200), (0, host.web, 200), (OTHER, host.web, 403), (NODE, host.web, 403),
                                (OTHER, shared, 200), (WEB, shared, 403), (WEB, anybody, 200)]:
         assert f" {status} " in host.call(user, port), (user, port)
@@ -198,6 +198,52 @@ def test_harden_foresees_other_users_and_then_refuses_them(host):
     # Java connects to an IPv4 address by an IPv6 socket.
     assert " 200 " in host.curl(WEB, "-x", f"http://[::ffff:{host.address}]:{host.web}", "http://web:9080/")
     eventually(lambda: "call as default/web-v1" in host.denied(OTHER), "the refusal is audited")
+
+
+def listen_as(host: Host, user: int, name: str, port: int) -> None:
+    """The server logs each request that reaches it."""
+    host.spawn(name, [*as_user(user), PYTHON, "-u", "-m", "http.server", str(port), "--bind", "127.0.0.1", "--directory", "seed"])
+    eventually(lambda: "Serving HTTP" in host.said(name), f"{name} listens")
+
+
+def status_of(host: Host, service: str, port: int) -> str:
+    return host.curl(WEB, "-x", f"http://{host.address}:{host.web}", f"http://{service}:{port}/").split()[1]
+
+
+def has_stranger(host: Host) -> bool:
+    return any(problem["code"] == "stranger_on_port" for problem in host.json("top", check=False)["problems"])
+
+
+def test_a_stranger_gets_nothing_while_a_program_starts_that_then_changes_its_user(host: Host) -> None:
+    os.mkfifo(gate := f"{host.directory}/gate")
+    server = " ".join([*as_user(WORKER), PYTHON, "-m http.server 9440 --bind 127.0.0.1 --directory seed"])
+    options = ["--port", "9440", "--address", "127.0.0.1", "--health-path", "/"]
+    host.spawn("late", [host.program, "run", "--service", "late", *options, "--", "sh", "-c", f"read -r _ <gate; exec {server}"])
+    outbound = eventually(lambda: re.search(r"outbound proxy http://.*:(\d+)", host.said("late")), "late is registered")[1]
+    listen_as(host, OTHER, "squatter", 9440)
+    eventually(lambda: ": unhealthy" in host.said("late") and has_stranger(host), "top names the stranger")
+    assert status_of(host, "late", 9440) == "503" and "GET" not in host.said("squatter")
+    host.stop("squatter")
+    pathlib.Path(gate).write_text("\n")
+    eventually(lambda: status_of(host, "late", 9440) == "200" and not has_stranger(host), "the program gets calls")
+    assert " 200 " in host.call(WORKER, outbound) and " 403 " in host.call(OTHER, outbound)
+    host.stop("late")
+
+
+def test_without_a_command_the_first_owner_counts_also_after_a_reload(host: Host) -> None:
+    listen_as(host, WORKER, "first", 9441)
+    # No second health check comes in time, so only the check of each connection can stop the stranger.
+    outbound = host.launch(0, "bare", "--port", "9441", "--address", "127.0.0.1", "--health-period", "1h")
+    assert " 200 " in host.call(WORKER, outbound) and status_of(host, "bare", 9441) == "200"
+    host.stop("first")
+    listen_as(host, OTHER, "second", 9441)
+    assert status_of(host, "bare", 9441) == "503"
+    host.command("node", "reload")
+    eventually(lambda: has_stranger(host), "top names the stranger")
+    assert status_of(host, "bare", 9441) == "503" and "GET" not in host.said("second")
+    assert " 200 " in host.call(WORKER, outbound) and " 403 " in host.call(OTHER, outbound)
+    host.stop("second")
+    host.stop("bare")
 
 
 def test_a_private_network_under_a_grant_gives_its_sockets_to_the_node_alone(host):

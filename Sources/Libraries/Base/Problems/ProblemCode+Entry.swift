@@ -224,10 +224,13 @@ extension Problem.Code {
         remedy: "remove it from the host that should not have it")
     case .strangerOnPort:
       Entry(
-        .error, "An attached systemd unit is stopped, and a program outside the mesh listens on its port.",
+        .error,
+        "Another user's program listens on [a workload's port](workloads.md#who-may-listen), so the workload gets no calls. Or "
+          + "an attached systemd unit is stopped, and a program outside the mesh listens on its port.",
         advice:
-          "`sudo mesh-node check` names the program. Stop that program and start the unit. If you want to keep that "
-          + "program on the port instead, run `mesh-node detach UNIT`.",
+          "`sudo ss -tlpn` names the program. Stop it, and start the application. If that program is the application, give "
+          + "`run` or `attach` its user with `--allow-user`. To leave a unit's port to that program, run "
+          + "`mesh-node detach UNIT`.",
         remedy: "stop that program and start the unit, or detach the unit")
     case .maintenance:
       Entry(

@@ -14,8 +14,6 @@ public enum AdminLimits {
   static let endpointsShownMax = 40
   /// The client CAs that `certificates` lists per Gateway. An operator has a few, a system bundle about 150.
   public static let clientAuthoritiesShownMax = 20
-  /// Bytes of the kernel's list of listening sockets that are read: some 100,000 of them, with 150 bytes each.
-  static let socketListBytesMax = 16 << 20
   /// How often the leader checks for nodes that have been dead too long: well below the shortest such threshold.
   static let deadNodeInterval: Duration = .seconds(2)
   /// How long `forget` waits for the renewal of certificates that a dead node has signed: enough for a busy host with a thousand

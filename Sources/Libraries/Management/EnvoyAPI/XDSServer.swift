@@ -65,17 +65,12 @@ public actor XDSServer {
       await newSnapshot.wait()
       guard !Task.isCancelled, !clients.isEmpty, let inputs = await inputs() else { continue }
       let registrars = Set(await workloads.registrars)
-      let isHardened = await snapshots.isHardened
       guard !clients.isEmpty else { continue }
       catalog = ResourceCatalog(inputs, after: catalog)
       for id in Array(clients.keys) {
         // A later workload of the same name may have another identity.
         if let client = clients[id], !registrars.contains(client.owner) {
           client.call.end(.unavailable, "the workload \(client.owner.workload) is no longer registered")
-        }
-        if isHardened, let client = clients[id], refuses(client.call, of: client.owner) {
-          clients[id] = nil
-          continue
         }
         clients[id]?.session.sourceChanged()
         push(to: id)
@@ -111,20 +106,11 @@ public actor XDSServer {
   public nonisolated func answer(_ call: GRPCExchange) async {
     let owners = await workloads.registrars.owning(call.peer)
     guard owners.count == 1, let owner = owners.first else { return await answerOutsider(call) }
-    if await snapshots.isHardened, refuses(call, of: owner) { return }
     switch call.method {
     case Method.stateOfTheWorld, Method.delta: await discover(call, for: owner)
     case Method.accessLogs: await countRequests(call, of: owner)
     default: call.end(.unimplemented, "this socket serves the aggregated discovery service (ADS) of xDS version 3")
     }
-  }
-
-  /// Rejects the call if the process does not run as one of its workload's users.
-  private nonisolated func refuses(_ call: GRPCExchange, of owner: Registrar) -> Bool {
-    guard let denial = owner.denial(of: call.peer, asking: "xDS") else { return false }
-    snapshots.denied(denial)
-    call.end(.permissionDenied, "\(denial)")
-    return true
   }
 
   private nonisolated func discover(_ call: GRPCExchange, for owner: Registrar) async {

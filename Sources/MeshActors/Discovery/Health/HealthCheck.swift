@@ -13,6 +13,13 @@ public struct HealthCheck: Sendable, Hashable {
     case grpc(service: String)
     /// The check passes if this command, which the node starts, exits with 0.
     case command([String])
+
+    var sendsRequest: Bool {
+      switch self {
+      case .http, .grpc: true
+      case .tcp, .listening, .command: false
+      }
+    }
   }
 
   /// A user and a group of the host.

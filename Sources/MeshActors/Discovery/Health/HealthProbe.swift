@@ -10,6 +10,29 @@ struct HealthProbe {
 
   /// Whether the application's last response used TLS.
   private var speaksTLS: Bool = false
+  /// The stranger for which the last probe of a workload failed.
+  private(set) var stranger: Stranger?
+
+  /// Probes a workload. It fails without being asked while another user's program listens on one of its ports.
+  mutating func probe(
+    _ address: SocketAddress?, _ check: HealthCheck, of owners: ApplicationOwners, on loop: EventLoop
+  ) async -> HealthVerdict {
+    let survey = owners.survey()
+    stranger = survey.stranger
+    if let stranger { return .unhealthy("\(stranger)") }
+    guard let address, survey.silent.contains(address) else { return await probe(address, check, on: loop) }
+    // Anybody may begin to listen now. So a request is sent only after the port has answered and its owner has been checked.
+    var opening = check
+    if check.method.sendsRequest { opening.method = .tcp }
+    if case .unhealthy(let error) = await probe(address, opening, on: loop) {
+      return .unhealthy(check.method.sendsRequest ? "connect to \(address): \(error)" : error)
+    }
+    stranger = owners.survey(answering: address).stranger
+    if let stranger { return .unhealthy("\(stranger)") }
+    // If a packet rule leads the port to a container, nobody who listens there later is the application.
+    if opening.method == .tcp { owners.stopAwaitingFirstOwners() }
+    return check.method.sendsRequest ? await probe(address, check, on: loop) : .healthy
+  }
 
   /// - Parameter address: nil for a workload without a port, which only a command can find unhealthy.
   mutating func probe(_ address: SocketAddress?, _ check: HealthCheck, on loop: EventLoop) async -> HealthVerdict {
@@ -29,12 +52,6 @@ struct HealthProbe {
         return (request, GRPCHealth.rules)
       }
     }
-  }
-
-  /// Runs a single, one-off probe.
-  static func probe(_ address: SocketAddress?, _ check: HealthCheck, on loop: EventLoop) async -> HealthVerdict {
-    var probe = HealthProbe()
-    return await probe.probe(address, check, on: loop)
   }
 
   /// Probes with or without TLS, as last time. If the port does not understand that, it tries the other.

@@ -28,13 +28,17 @@ public struct ServiceCheck: Sendable, Hashable {
     return check
   }
 
-  func probe(_ workload: WorkloadRegistration, by probe: inout HealthProbe, on loop: EventLoop) async -> HealthVerdict {
-    await probe.probe(SocketAddress(endpoint: workload.address, port: port), check(like: workload.healthCheck), on: loop)
+  func probe(_ workload: WorkloadRegistration, _ owners: ApplicationOwners, by probe: inout HealthProbe, on loop: EventLoop)
+    async -> HealthVerdict
+  {
+    await probe.probe(
+      SocketAddress(endpoint: workload.address, port: port), check(like: workload.healthCheck), of: owners, on: loop)
   }
 
   /// Repeats the check and reports each change of its verdict, until the task is cancelled.
   func watch(
-    _ workload: WorkloadRegistration, isPassing first: Bool, on loop: EventLoop, changed: (HealthVerdict) async -> Void
+    _ workload: WorkloadRegistration, _ owners: ApplicationOwners, isPassing first: Bool, on loop: EventLoop,
+    changed: (HealthVerdict) async -> Void
   ) async {
     var tally = HealthTally()
     var asker = HealthProbe()
@@ -44,8 +48,10 @@ public struct ServiceCheck: Sendable, Hashable {
     let own = workload.healthCheck
     while !Task.isCancelled {
       let asked = ContinuousClock.now
-      let verdict = await probe(workload, by: &asker, on: loop)
-      if await !grace.excuses(verdict, askedAt: asked, port: port, of: workload, isHealthy: isPassing, on: loop) {
+      let verdict = await probe(workload, owners, by: &asker, on: loop)
+      if await !grace.excuses(
+        verdict, askedAt: asked, port: port, of: workload, isHealthy: isPassing && asker.stranger == nil, on: loop)
+      {
         if tally.count(verdict, isHealthy: isPassing, own) != nil { isPassing.toggle() }
         let agreesWithTally = isPassing == (verdict == .healthy)
         if agreesWithTally, verdict != told {
@@ -61,7 +67,9 @@ public struct ServiceCheck: Sendable, Hashable {
 extension ServiceCheck {
   /// The checks that pass for an application that registers again; none for a new one. A wrong guess would close connections,
   /// so each result is taken from the workload's last registry entry, or else from a probe.
-  static func passing(of registration: WorkloadRegistration, in cluster: ClusterRuntime, on loop: EventLoop) async -> Set<
+  static func passing(
+    of registration: WorkloadRegistration, _ owners: ApplicationOwners, in cluster: ClusterRuntime, on loop: EventLoop
+  ) async -> Set<
     ServiceCheck
   > {
     let registersAgain = registration.outboundPort != nil
@@ -72,7 +80,7 @@ extension ServiceCheck {
     for check in registration.serviceChecks
     where !passing.contains(check) && !publishedLabels.contains(check.label(isPassing: false)) {
       var probe = HealthProbe()
-      if await check.probe(registration, by: &probe, on: loop) == .healthy { passing.insert(check) }
+      if await check.probe(registration, owners, by: &probe, on: loop) == .healthy { passing.insert(check) }
     }
     return passing
   }

@@ -70,13 +70,13 @@ public actor LocalWorkloads {
       version: version, outboundPorts: entries.mapValues(\.outboundPort),
       forwards: entries.mapValues(\.registration.forwards), captures: entries.compactMapValues(\.registration.capture),
       hostCaptures: entries.compactMapValues(\.registration.hostCapture),
-      users: entries.mapValues(\.registration.access),
+      users: entries.mapValues(\.registration.access), applications: entries.mapValues(\.owners),
       accounts: best.mapValues(\.key))
   }
 
   /// The scrape targets of the workloads that expose metrics, sorted.
   public var metricsPages: [ScrapeTarget] {
-    entries.sorted { $0.key < $1.key }.compactMap { ScrapeTarget($0.value.registration) }
+    entries.filter { $0.value.stranger == nil }.sorted { $0.key < $1.key }.compactMap { ScrapeTarget($0.value.registration) }
   }
 
   /// The processes that registered workloads, each with the account of its workload.
@@ -96,6 +96,8 @@ public actor LocalWorkloads {
   public var failedChecks: [WorkloadKey: FailedCheck] {
     entries.filter { $0.value.health == .starting || $0.value.health == .unhealthy }.compactMapValues(\.failedCheck)
   }
+
+  public var strangers: [WorkloadKey: Stranger] { entries.compactMapValues { $0.stranger ?? $0.owners.strangerAtOtherAddress } }
 
   public var repeatedLapses: RepeatedLapses { lapses.repeated(at: .now) }
 
@@ -126,7 +128,10 @@ public actor LocalWorkloads {
     // application waits until those have come back, so that it takes none of theirs.
     let registersAgain = registration.outboundPort != nil
     if ports.isNew, !registersAgain { try? await Task.sleep(until: startedAt + timing.homecoming) }
-    let passing = await ServiceCheck.passing(of: registration, in: cluster, on: loop)
+    let owners = ApplicationOwners(of: registration)
+    var registration = registration
+    registration.access.owners = owners.found
+    let passing = await ServiceCheck.passing(of: registration, owners, in: cluster, on: loop)
     await awaitEndOfFormerRegistration(registration.key)
     guard !isClosed else { throw MeshError(.unavailable, "this node is stopping") }
     // Keep the old registry entry until the new one replaces it, so that the service always has one.
@@ -141,7 +146,7 @@ public actor LocalWorkloads {
     crashed.remove(registration.key)
     entries[registration.key] = Entry(
       registration: registration, token: token, outboundPort: port, health: health, createdAt: wallMilliseconds(), sink: sink,
-      passing: passing
+      owners: owners, passing: passing
     )
     version &+= 1
     do {
@@ -160,7 +165,9 @@ public actor LocalWorkloads {
     sink(.registered(outboundAddress: previousAddress ?? outboundAddresses[0], outboundPort: port))
     if health != .starting { sink(health == .leaving ? .withdrawn : .healthy) }
     previous.health[registration.key] = nil
-    entries[registration.key]?.watch = Task { if health != .leaving { await self.watchAll(registration, token: token) } }
+    entries[registration.key]?.watch = Task { [registration] in
+      if health != .leaving { await self.watchAll(registration, owners, token: token) }
+    }
     return token
   }
 
@@ -347,8 +354,9 @@ public actor LocalWorkloads {
     }
     while !Task.isCancelled, await certificates?.problem(of: account) != nil {
       // Mark it unhealthy: calls within the node need no certificate, and try unhealthy workloads but not starting ones.
+      var probe = HealthProbe()
       if let entry = entries[key], entry.health == .starting, entry.registration.notReady == nil,
-        await HealthProbe.probe(entry.checkedAddress, entry.registration.healthCheck, on: loop) == .healthy
+        await probe.probe(entry.checkedAddress, entry.registration.healthCheck, of: entry.owners, on: loop) == .healthy
       {
         await became(.unhealthy, key, token, .unhealthy(reason: reason))
       }
@@ -356,13 +364,14 @@ public actor LocalWorkloads {
     }
   }
 
-  private func watchAll(_ registration: WorkloadRegistration, token: UInt64) async {
+  private func watchAll(_ registration: WorkloadRegistration, _ owners: ApplicationOwners, token: UInt64) async {
+    await noteOwners(of: registration.key, token)
     guard !registration.serviceChecks.isEmpty else { return await watch(registration.key, token: token) }
     await withDiscardingTaskGroup { group in
       for check in registration.serviceChecks {
         let isPassing = entries[registration.key]?.passing.contains(check) == true
         group.addTask { [loop] in
-          await check.watch(registration, isPassing: isPassing, on: loop) {
+          await check.watch(registration, owners, isPassing: isPassing, on: loop) {
             await self.note($0, of: check, registration.key, token)
           }
         }
@@ -392,13 +401,21 @@ public actor LocalWorkloads {
       let check = registration.healthCheck
       let address = entry.checkedAddress
       let asked = ContinuousClock.now
-      var verdict = await probe.probe(address, check, on: loop)
+      var verdict = await probe.probe(address, check, of: entry.owners, on: loop)
       if await grace.excuses(
-        verdict, askedAt: asked, port: check.port, of: registration, isHealthy: entry.health == .healthy, on: loop)
+        verdict, askedAt: asked, port: check.port, of: registration,
+        isHealthy: entry.health == .healthy && probe.stranger == nil, on: loop)
       {
         verdict = .healthy
       }
+      await noteOwners(of: key, token)
       guard !Task.isCancelled, entries[key]?.token == token else { return }
+      entries[key]?.stranger = probe.stranger
+      // A stranger is a fact and not a passing failure, so neither the start's grace period nor the threshold applies.
+      if let stranger = probe.stranger, entries[key]?.health != .unhealthy {
+        await became(.unhealthy, key, token, .unhealthy(reason: "\(stranger)"))
+        continue
+      }
       // `notReady` overrides the check. A workload that passes it all the same remains a last resort for callers.
       let isLastResort = verdict == .healthy && entries[key]?.registration.notReady != nil
       if let reason = entries[key]?.registration.notReady { verdict = .unhealthy(reason) }
@@ -406,7 +423,7 @@ public actor LocalWorkloads {
       if case .unhealthy(let error) = verdict {
         failed = FailedCheck(
           method: check.method, address: address, isInOwnNetwork: registration.capture != nil, error: error,
-          isFirst: entry.health == .starting, isReported: entries[key]?.registration.notReady != nil)
+          isFirst: entry.health == .starting, isReported: entries[key]?.registration.notReady != nil || probe.stranger != nil)
       }
       if let failed, failed.isFirst, report.isDue(failed.error, at: .now) { entry.sink(.failing(failed)) }
       let isInGracePeriod = failed?.isFirst == true && !report.hasBegun
@@ -426,6 +443,20 @@ public actor LocalWorkloads {
       let isSoon = health == .starting || tally.isUndecided(isHealthy: health == .healthy)
       try? await Task.sleep(for: isSoon ? min(timing.startingInterval, check.period) : check.period)
     }
+  }
+
+  /// Tells the supervisor of the first owners, and the snapshots of a change of the application's users.
+  private func noteOwners(of key: WorkloadKey, _ token: UInt64) async {
+    guard !Task.isCancelled, let entry = entries[key], entry.token == token else { return }
+    if let first = entry.owners.firstOwners, entry.registration.firstOwners != .known(first) {
+      entries[key]?.registration.firstOwners = .known(first)
+      entry.sink(.listening(firstOwners: first))
+    }
+    let found = entry.owners.found
+    guard found != entry.registration.access.owners else { return }
+    entries[key]?.registration.access.owners = found
+    version &+= 1
+    try? await prepare()
   }
 
   private func became(_ health: WorkloadHealth, _ key: WorkloadKey, _ token: UInt64, _ event: WorkloadEvent) async {

@@ -12,6 +12,9 @@ struct RegisteredWorkload {
   var health: WorkloadHealth
   var createdAt: UInt64
   var sink: LocalWorkloads.EventSink
+  let owners: ApplicationOwners
+  /// The stranger that the last health check found.
+  var stranger: Stranger?
   var watch: Task<Void, Never>?
   var failedCheck: FailedCheck?
   /// The checks among `registration.serviceChecks` that pass.

@@ -38,6 +38,7 @@ public struct WorkloadRegistration: Sendable, Hashable {
   /// The process that registers the workload. The application descends from it, or shares its systemd service.
   public var process: Int32?
   public var access = WorkloadUsers()
+  public var firstOwners: FirstOwners = .known([])
   /// Whether the workload is an Envoy that serves Gateways.
   public var isGateway = false
   /// Additional named ports on which the workload listens.
@@ -98,6 +99,15 @@ extension WorkloadRegistration {
   }
 }
 
+extension ApplicationOwners {
+  convenience init(of workload: WorkloadRegistration) {
+    let ports = workload.capture == nil ? workload.ports : []
+    self.init(
+      named: workload.access.own, at: ports.compactMap { SocketAddress(endpoint: workload.address, port: $0.port) },
+      first: workload.firstOwners, registrar: workload.process, group: workload.hostCapture?.selector.controlGroup)
+  }
+}
+
 /// Where a workload of this node shows its metrics.
 public struct ScrapeTarget: Sendable {
   public var workload: WorkloadKey
@@ -130,7 +140,7 @@ public struct FailedCheck: Sendable, Hashable {
   public let error: String
   /// The workload has not been healthy yet.
   public let isFirst: Bool
-  /// The error is the registration's `notReady`, not the result of the check.
+  /// The error is the registration's `notReady` or a `Stranger`, not the result of the check.
   public var isReported: Bool = false
 }
 
@@ -141,6 +151,8 @@ public enum WorkloadEvent: Sendable, Hashable {
   case starting(reason: String)
   /// Its first health checks have failed for a while.
   case failing(FailedCheck)
+  /// The first owners are known. The supervisor names them when it registers again.
+  case listening(firstOwners: Set<UInt32>)
   case healthy
   case unhealthy(reason: String)
   case withdrawn

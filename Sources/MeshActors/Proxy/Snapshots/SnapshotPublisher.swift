@@ -305,6 +305,7 @@ public actor SnapshotPublisher {
     contexts = round.contexts
     var state = ProxyState(
       snapshot: snapshot, identities: contexts.identities(snapshot), options: layout.options(for: snapshot.settings))
+    state.application = round.workloads.application(on: cluster.local.name)
     endpoints.complete(&state, &round)
     for input in inputs { input.complete(&state, round, compiler) }
     return state

@@ -96,7 +96,7 @@ public struct WorkloadAPI: Sendable {
   }
 
   private func caller(_ call: GRPCExchange) async throws(Refusal) -> Credentials {
-    guard let account = try await account(of: call.peer) else {
+    guard let account = await account(of: call.peer) else {
       snapshots.denied(
         DeniedAction(
           .user(uid: call.peer.user), mayNot: "use the Workload API", needs: "a process of a workload",
@@ -111,18 +111,12 @@ public struct WorkloadAPI: Sendable {
   }
 
   /// The service account of the workload that a process belongs to.
-  private func account(of peer: PeerCredentials) async throws(Refusal) -> AccountKey? {
+  private func account(of peer: PeerCredentials) async -> AccountKey? {
     guard let process = CallingProcess(peer) else { return nil }
     let registrars = await workloads.registrars
-    let ancestor = registrars.ancestor(of: process)
-    let denial = await snapshots.isHardened ? ancestor?.denial(of: peer, asking: "the Workload API") : nil
-    if let ancestor, denial == nil { return ancestor.account }
+    if let ancestor = registrars.ancestor(of: process) { return ancestor.account }
     // Every process in a captured cgroup has the workload's identity, whichever user it runs as.
     if let account = await workloads.account(ofCapturedProcess: process.id) { return account }
-    if let denial {
-      snapshots.denied(denial)
-      throw Refusal(.permissionDenied, "\(denial)")
-    }
     let accounts = Set(registrars.owning(peer).map(\.account))
     return accounts.count == 1 ? accounts.first : nil
   }

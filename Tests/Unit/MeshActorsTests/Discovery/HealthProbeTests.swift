@@ -109,3 +109,11 @@ import Testing
     #expect(GRPCHealth.request(url, service: long).body.prefix(8) == [0, 0, 0, 1, 0x2F, 0x0A, 0xAC, 0x02])
   }
 }
+
+extension HealthProbe {
+  /// Runs a single probe, without asking who listens.
+  static func probe(_ address: SocketAddress?, _ check: HealthCheck, on loop: EventLoop) async -> HealthVerdict {
+    var probe = HealthProbe()
+    return await probe.probe(address, check, on: loop)
+  }
+}

@@ -137,6 +137,7 @@ import Testing
     _ origin: Origin, _ spoken: PortProtocol = .http, _ limits: ConnectionPoolPolicy = ConnectionPoolPolicy(),
     _ rate: LocalRateLimit? = nil, _ meshRate: RateLimitPolicy? = nil, access: AccessPolicies = AccessPolicies(),
     options: ProxyOptions = ProxyOptions(), authorizer: UInt16? = nil, metrics: SeenMetrics? = nil,
+    owners: (any ApplicationOwnership)? = nil,
     expecting count: Int, _ body: @escaping @Sendable (Ports) -> Result
   ) async throws -> (Result, [Count: Int]) {
     let bystander = Origin.text("other")
@@ -145,6 +146,7 @@ import Testing
     var state = node(
       origin.port, spoken, limits, rate, meshRate, access: access, bystander: bystander.port, authorizer: authorizer)
     state.options = options
+    state.application = { _ in owners }
     let client = try authority.identity("client", bundle: bundle)
     state.identities = ProxyIdentities([
       "default/client@n1": client, "default/reviews-v1@n1": try authority.identity("reviews", bundle: bundle),
@@ -235,6 +237,26 @@ import Testing
     #expect(statuses == [200, way == .mirror ? 200 : 429])
     #expect(origin.requests.count == 1)
     #expect(counts == [Count(status: "200", flags: "-"): 1, Count(status: "429", flags: "RL"): 1])
+  }
+
+  /// Takes every listener for another user's.
+  private struct OnlyStrangers: ApplicationOwnership {
+    func owner(at address: SocketAddress, seen user: UInt32?) -> ListenerOwner { .stranger(7) }
+    func runs(as user: UInt32) -> Bool { false }
+  }
+
+  @Test(arguments: Way.allCases, [PortProtocol.http, .http2])
+  func `a stranger on the port gets no request`(by way: Way, in spoken: PortProtocol) async throws {
+    let origin = Origin.text("here")
+    let (status, _) = try await Self.open(origin, spoken, owners: OnlyStrangers(), expecting: 1) { Self.ask(way, $0) }
+    #expect(status == (way == .mirror ? 200 : 503))
+    #expect(origin.connections == 0)
+  }
+
+  @Test(arguments: OpaqueWay.allCases) func `a stranger on the port gets no connection`(by way: OpaqueWay) async throws {
+    let origin = Origin.text("here")
+    let (isReached, _) = try await Self.open(origin, .tcp, owners: OnlyStrangers(), expecting: 0) { Self.reaches(way, $0) }
+    #expect(!isReached && origin.connections == 0)
   }
 
   @Test(arguments: Way.allCases) func `a limit of requests at once holds`(by way: Way) async throws {

@@ -1,21 +1,33 @@
 import Glibc
-import Networking
 import Testing
 
+@testable import Networking
 @testable import Proxy
 
 /// In a hardened cluster, a port that lends an identity asks for the user of its client.
 @Suite struct PortUserTests {
-  @Test func `the kernel tells the user of a connection, and of nothing else`() throws {
+  @Test(arguments: [false, true]) func `the kernel tells the user of a connection, and of nothing else`(readsLists: Bool) throws
+  {
     let listener = try Listener(on: .ip(.loopback, port: 0))
     let client = try Socket.connect(to: listener.address)
     let (peer, server) = (client.localAddress ?? listener.address, listener.address)
-    let owners = SocketOwners()
+    let owners = SocketOwners(readsLists: readsLists)
     #expect(owners.owner(ofClient: peer, connectedTo: server) == geteuid())
     #expect(owners.owner(ofClient: peer, connectedTo: .ip(.loopback, port: 1)) == nil)
     // The kernel finds the listener in the place of a connection.
     #expect(owners.owner(ofClient: server, connectedTo: .ip(.loopback, port: 1)) == nil)
     _ = consume client
+    _ = consume listener
+  }
+
+  @Test(arguments: [false, true]) func `the kernel tells the user of a listener`(readsLists: Bool) throws {
+    let listener = try Listener(on: .ip(.loopback, port: 0))
+    let port = listener.address.port ?? 0
+    let owners = SocketOwners(readsLists: readsLists)
+    #expect(owners.owner(ofListenerAt: .ip(.loopback, port: port)) == geteuid())
+    // A connection to the unspecified address arrives at loopback.
+    #expect(owners.owner(ofListenerAt: .ip(.any, port: port)) == geteuid())
+    #expect(owners.owner(ofListenerAt: .ip(.v4(0x7F00_0009), port: port)) == nil)
     _ = consume listener
   }
 

@@ -41,3 +41,47 @@ public struct KernelSocket: Hashable, Sendable {
     return IPAddress(bytes: bytes).map { .ip($0.unmapped, port: port) }
   }
 }
+
+extension KernelSocket {
+  /// Reads a socket list of the kernel. Listeners come first, so `listenersOnly` stops before the connections, which may be very many.
+  public static func lines(of path: String, listenersOnly: Bool) -> [UInt8] {
+    let descriptor = open(path, O_RDONLY | O_CLOEXEC)
+    guard descriptor >= 0 else { return [] }
+    defer { close(descriptor) }
+    var text: [UInt8] = []
+    var part = [UInt8](repeating: 0, count: 16 * 1024)
+    while text.count < SocketLimits.socketListBytesMax {
+      let count = read(descriptor, &part, part.count)
+      guard count > 0 else { break }
+      text += part[..<count]
+      guard listenersOnly else { continue }
+      // A read may begin and end within a line, so look at the last line that is long enough to be parsed.
+      let last = part[..<count].split(separator: 0x0A).dropFirst().last { $0.count > 100 }
+      if let last, KernelSocket(last)?.state != .listening { break }
+    }
+    return text
+  }
+
+  /// The bind addresses that would receive traffic for this address, most specific first.
+  public static func places(serving address: IPAddress) -> [IPAddress] {
+    [address.unmapped] + (address.isV6 ? [] : [.any]) + [.v6(high: 0, low: 0)]
+  }
+
+  /// The listener that would get a connection to the address.
+  static func listener(at address: IPAddress, port: UInt16) -> KernelSocket? {
+    let open = tcp(listenersOnly: true).filter { $0.state == .listening }
+    return places(serving: address).lazy.compactMap { ip in open.first { $0.local == .ip(ip, port: port) } }.first
+  }
+
+  /// One end of a connection, unless its process has closed it.
+  static func connection(from local: SocketAddress, to remote: SocketAddress) -> KernelSocket? {
+    let ends = [local, remote].map { end in end.ip.map { SocketAddress.ip($0.unmapped, port: end.port ?? 0) } }
+    return tcp(listenersOnly: false).first { $0.local == ends[0] && $0.remote == ends[1] && $0.inode != 0 }
+  }
+
+  private static func tcp(listenersOnly: Bool) -> [KernelSocket] {
+    ["/proc/net/tcp", "/proc/net/tcp6"].flatMap { path in
+      lines(of: path, listenersOnly: listenersOnly).split(separator: 0x0A).compactMap(KernelSocket.init)
+    }
+  }
+}

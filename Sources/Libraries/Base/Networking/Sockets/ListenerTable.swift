@@ -44,6 +44,13 @@ public final class ListenerTable: Sendable {
   /// - Parameter port: 0 for all ports.
   public func entries(port: UInt16 = 0) -> [Entry]? { dump.withLock { $0.sockets(in: .listening, port: port, Self.entry) } }
 
+  /// The sockets that would get a connection to `address`. As in the kernel, one that is bound to the address wins over a wildcard.
+  public static func listeners(at address: IPAddress, among open: [Entry]) -> [Entry] {
+    let accepting = open.filter { $0.accepts(at: address.dialled) }
+    let bound = accepting.filter { !$0.address.isUnspecified }
+    return bound.isEmpty ? accepting : bound
+  }
+
   private static func entry(_ message: SocketDump.Message) -> Entry? {
     guard let address = message.localAddress else { return nil }
     let group = message.attribute(controlGroupAttribute).flatMap { bytes in

@@ -58,6 +58,12 @@ public struct Socket: ~Copyable {
   /// The error the socket holds, 0 for none; reading clears it. After `connect`: whether it succeeded.
   public var pendingError: Int32 { abs(cl_socket_error(descriptor)) }
 
+  /// Whether connecting has failed already. Unlike `pendingError`, it leaves the error in place.
+  public var hasFailed: Bool {
+    var entry = pollfd(fd: descriptor, events: 0, revents: 0)
+    return poll(&entry, 1, 0) > 0
+  }
+
   public borrowing func read(into buffer: UnsafeMutableRawBufferPointer) -> IOResult {
     Self.read(descriptor, into: buffer)
   }

@@ -60,6 +60,9 @@ public enum IPAddress: Hashable, Sendable, CustomStringConvertible {
   /// `0.0.0.0` or `::`.
   public var isUnspecified: Bool { self == .any || self == .v6(high: 0, low: 0) }
 
+  /// The address at which a connection to this one arrives.
+  var dialled: IPAddress { unmapped.isUnspecified ? (unmapped.isV6 ? .v6(high: 0, low: 1) : .loopback) : unmapped }
+
   public var isLoopback: Bool {
     switch unmapped {
     case .v4(let bits): bits >> 24 == 127

@@ -36,6 +36,8 @@ public enum SocketLimits {
   static let loopbackHandshake: Duration = .milliseconds(20)
   /// How far a loopback handshake may lag behind one started later, when the kernel spreads packets across CPUs.
   static let loopbackLag: Duration = .milliseconds(2)
+  /// Bytes of a socket list of the kernel that are read: some 100,000 sockets, with 150 bytes each.
+  static let socketListBytesMax: Int = 16 << 20
   /// Bytes of a Unix socket's path (`sun_path` less its NUL).
   public static let unixPathBytesMax = 107
   /// The most SYNs held per workload, a typical listen backlog. Further SYNs are redirected without awaiting a verdict.

@@ -18,11 +18,13 @@ final class AddressedCall {
   let address: SocketAddress
   /// Whether the call is forwarded like normal inbound traffic: in plaintext, to the workload's registered address.
   let isUsual: Bool
+  let isRegistered: Bool
 
   init(_ application: AddressedApplication, _ endpoint: UInt64?, _ place: EndpointAddress, to address: SocketAddress) {
     self.endpoint = endpoint
     self.place = place
     self.address = address
+    isRegistered = application.isRegistered
     isUsual = application.isRegistered && place.security.isPlain
   }
 }
@@ -102,7 +104,7 @@ public struct LocalApplications {
 
 extension IPAddress {
   /// Whether the address belongs to this host, as shown by binding a socket to it.
-  fileprivate var isBindable: Bool {
+  public var isBindable: Bool {
     do throws(SystemError) { _ = try DatagramSocket(boundTo: .ip(self, port: 0)) } catch { return false }
     return true
   }

@@ -55,6 +55,13 @@ struct InboundAdmission {
     return address.map { ($0, target.port) } ?? (workload.address, 0)
   }
 
+  /// The origin of a new connection to the application, which makes the connector check who listens.
+  func origin(in state: ServingState) -> CallOrigin {
+    // An undeclared port was found by its owner. A caller that chose another address of the host may mean another program.
+    guard !target.isUndeclared, addressed?.isRegistered != false else { return .node }
+    return CallOrigin(application: (newer ?? state).application(ofLocal: target.localWorkload))
+  }
+
   /// Whether the application gets the request by HTTP/2. That is up to its port, wherever the caller runs.
   ///
   /// - Parameter cluster: the cluster that a caller on this node was routed to; nil for any other caller.

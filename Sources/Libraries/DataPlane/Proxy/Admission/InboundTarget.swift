@@ -47,6 +47,8 @@ struct InboundTarget: Sendable, Hashable {
 struct InboundTargets: Sendable {
   /// By index into the snapshot's `localWorkloads`.
   private(set) var byWorkload: [[InboundTarget]] = []
+  /// A hash of each workload's name, by the same index.
+  private var nameHashes: [UInt64] = []
   private var byAddress: [SocketAddress: InboundTarget] = [:]
   /// Targets by port, for applications registered with a host address. Loopback is excluded, as its addresses may act as separate
   /// hosts.
@@ -68,8 +70,10 @@ struct InboundTargets: Sendable {
     var named: [(key: [UInt8], value: InboundTarget)] = []
     for (index, workload) in snapshot.localWorkloads.enumerated() {
       byWorkload.append([])
+      nameHashes.append(0)
       guard snapshot.workloads.indices.contains(workload.workload) else { continue }
       let facts = snapshot.workloads[workload.workload]
+      nameHashes[index] = UpstreamKey.endpoint(facts.key, 0)
       if let kind = OtherPorts(labels: facts.labels) { addOtherPorts(kind, of: workload, facts, at: index) }
       for (position, port) in workload.ports.enumerated() {
         let declared = workload.declaration(ofPort: position, behind: snapshot.services)
@@ -77,7 +81,7 @@ struct InboundTargets: Sendable {
           localWorkload: index, port: port.port,
           service: workload.services.indices.contains(position) ? workload.services[position] : nil,
           protocol: declared.isHTTP2 ? declared : port.protocol, declared: declared,
-          endpoint: UpstreamKey.endpoint(workload.address, port.port),
+          endpoint: poolKey(workload.address, port.port, ofLocal: index),
           cluster: workload.inbound.indices.contains(position) ? workload.inbound[position] : nil)
         let place = target.cluster.flatMap { snapshot.inbound[$0].endpoints.first }
         // When a Sidecar leads the port elsewhere, the connections to the former place must not be reused.
@@ -161,6 +165,11 @@ struct InboundTargets: Sendable {
     return .ip(ip.unmapped, port: port)
   }
 
+  /// Two workloads may name one address. A connection that was checked for one of them must not serve the other.
+  func poolKey(_ address: String, _ port: UInt16, ofLocal index: Int) -> UInt64 {
+    UpstreamKey.endpoint(address, port) ^ nameHashes[index]
+  }
+
   func isLegacyHTTP(ofLocal index: Int) -> Bool { byWorkload[index].first?.isLegacyHTTP ?? false }
 
   /// Returns the target for a workload's port, even if the workload did not declare that port.
@@ -169,6 +178,6 @@ struct InboundTargets: Sendable {
     return otherPort(port, ofLocal: index)
       ?? InboundTarget(
         localWorkload: index, port: port, service: nil, protocol: .auto, declared: .auto,
-        endpoint: UpstreamKey.endpoint(address, port), isLegacyHTTP: isLegacyHTTP(ofLocal: index))
+        endpoint: poolKey(address, port, ofLocal: index), isLegacyHTTP: isLegacyHTTP(ofLocal: index))
   }
 }

@@ -992,7 +992,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
     if policy != nil, let own = limits?.pool.connectTimeout, own < written { written = own }
     let timeout = lease.endpoint?.connectTimeout(written) ?? written
     let origin =
-      inboundAdmission == nil ? CallOrigin(of: caller, isPassedThrough: cluster?.discovery == .originalDestination) : .node
+      inboundAdmission?.origin(in: state) ?? CallOrigin(of: caller, isPassedThrough: cluster?.discovery == .originalDestination)
     do throws(ProxyError.ConnectFailure) {
       let opened = try worker.connector.openUpstream(
         key, to: address, security, terms, state, http2: http2, within: timeout, preface: attempt.preface, from: origin,

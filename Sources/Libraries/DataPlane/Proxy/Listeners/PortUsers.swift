@@ -46,7 +46,7 @@ extension ProxyListener.Kind {
 
 /// Enforces `PortUsers` on the clients of one worker.
 final class PortUserCheck {
-  private let owners = SocketOwners()
+  let owners = SocketOwners()
 
   /// Whether the client's OS user may connect. A client whose user the kernel cannot report is rejected.
   func admits(
@@ -56,6 +56,8 @@ final class PortUserCheck {
     let owner = peer.ip == nil ? try? socket.peerCredentials().user : owners.owner(ofClient: peer, connectedTo: local)
     guard let owner else { return false }
     if port.users?.contains(owner) == true { return true }
+    // A program calls as soon as it has changed its user or opened its port, which is before a snapshot can list that user.
+    if state.application(ofLocal: port.localWorkload)?.runs(as: owner) == true { return true }
     let denial = Self.denial(of: owner, on: port)
     state.portUsers?.denied(denial)
     if port.isPlainHTTP { Self.respond(denial, on: socket) }

@@ -22,6 +22,8 @@ public struct ProxyState: Sendable {
   public var portUsers: PortUsers?
   /// By team, the bytes that its plug-ins and scripts may use together.
   public var filterMemoryShares: [String: Int] = [:]
+  /// The owner of each local workload's listeners, by `WorkloadFacts.key`. Where it gives nil, nothing is checked.
+  public var application: @Sendable (String) -> (any ApplicationOwnership)? = { _ in nil }
   public var endings = ConnectionEndings()
   /// The nodes that are silent or lost, by address. Their endpoints are not healthy in `snapshot`.
   public var unreachedPeers: [String: Reach] = [:]

@@ -122,7 +122,7 @@ extension ServingState {
     let service = snapshot.inbound[cluster].service
     return InboundTarget(
       localWorkload: localWorkload, port: listener.port, service: service, protocol: speaks, declared: speaks,
-      endpoint: UpstreamKey.endpoint(endpoint.address, endpoint.port), cluster: cluster,
+      endpoint: inboundTargets.poolKey(endpoint.address, endpoint.port, ofLocal: localWorkload), cluster: cluster,
       isAmbiguous: snapshot.localWorkloads[localWorkload].sharedPorts.values.contains { $0.first == service },
       isLegacyHTTP: inboundTargets.isLegacyHTTP(ofLocal: localWorkload))
   }

@@ -67,6 +67,8 @@ final class ServingState: Sendable {
   private let localByKey: ByteTable<Int>
   let inboundTargets: InboundTargets
   let workloadAddresses: Lazy<WorkloadAddresses>
+  /// Parallel to `snapshot.localWorkloads`.
+  private let applications: [(any ApplicationOwnership)?]
   let clientAddresses: ClientAddresses
   let otherPorts: OtherPortListeners
   let portUsers: PortUsers?
@@ -134,6 +136,10 @@ final class ServingState: Sendable {
       byWorkload[workload.workload] = index
     }
     sourceNumbers = snapshot.localWorkloads.map { SourceNumbers.number($0, in: state.snapshot) }
+    applications = state.snapshot.localWorkloads.map { local in
+      state.snapshot.workloads.indices.contains(local.workload)
+        ? state.application(state.snapshot.workloads[local.workload].key) : nil
+    }
     localByKey = ByteTable(local)
     let targets = InboundTargets(state.snapshot)
     inboundTargets = targets
@@ -178,6 +184,10 @@ final class ServingState: Sendable {
     }
     // Clusters with TLS settings are compiled eagerly, so checking only compiled clusters is enough.
     return Set(snapshot.clusters.indices.lazy.compactMap { snapshot.clusters.ifInUse($0)?.tls }.filter(\.originates))
+  }
+
+  func application(ofLocal index: Int) -> (any ApplicationOwnership)? {
+    applications.indices.contains(index) ? applications[index] : nil
   }
 
   func localWorkload(key: String) -> Int? { localByKey[Array(key.utf8)] }

@@ -6,6 +6,8 @@ struct CallOrigin {
   var network: IPAddress?
   /// The caller's address in that network, or on the host.
   var source: IPAddress?
+  /// Set for a call to an application of this node, which no other program may get.
+  var application: (any ApplicationOwnership)?
 
   static var node: CallOrigin { CallOrigin() }
 

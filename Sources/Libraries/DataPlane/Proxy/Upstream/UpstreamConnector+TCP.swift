@@ -24,7 +24,8 @@ extension UpstreamConnector {
     let isPassedThrough = forwarding.cluster?.discovery == .originalDestination
     let stream = try upstreamStream(
       to: address, target.security, state, for: .opaque, keepAlive: forwarding.cluster?.connectionPool.keepAlive,
-      from: forwarding.inboundAdmission == nil ? CallOrigin(of: forwarding.caller, isPassedThrough: isPassedThrough) : .node)
+      from: forwarding.inboundAdmission?.origin(in: state)
+        ?? CallOrigin(of: forwarding.caller, isPassedThrough: isPassedThrough))
     let end = SocketEnd(connecting: stream, address: address, loop: worker.loop, for: forwarding)
     end.preface = forwarding.proxyHeader
     do throws(SystemError) {

@@ -118,9 +118,15 @@ extension UpstreamConnector {
     to address: SocketAddress, _ security: UpstreamSecurity, _ state: ServingState, for content: TLSContent = .http1,
     keepAlive: TCPKeepAlive? = nil, from origin: CallOrigin = .node
   ) throws(ProxyError.ConnectFailure) -> ByteStream {
+    func open() throws(ProxyError.ConnectFailure) -> Socket {
+      if case .carried(let way, _, _) = security { return try carry(way, to: address, state) }
+      return try connect(to: address, from: origin, security, state)
+    }
     let opened =
-      if case .carried(let way, _, _) = security { try carry(way, to: address, state) } else {
-        try connect(to: address, from: origin, security, state)
+      if let application = origin.application {
+        try application.connect(to: address, asking: worker.listeners.userCheck.owners, by: open)
+      } else {
+        try open()
       }
     guard let socket = try? worker.shedder.budgeted(opened) else { throw .outOfFiles }
     if case .unix = address, state.options.refusesOwnSockets, NodeSockets.areReached(by: socket, at: address) {

@@ -14,13 +14,13 @@ package struct ListeningSockets {
   /// TCP only.
   package static var ofThisHost: ListeningSockets {
     var sockets = ListeningSockets()
-    for path in ["/proc/net/tcp", "/proc/net/tcp6"] { sockets.add(lines(of: path, listenersOnly: true)) }
+    for path in ["/proc/net/tcp", "/proc/net/tcp6"] { sockets.add(KernelSocket.lines(of: path, listenersOnly: true)) }
     return sockets
   }
 
   static var ofThisHostWithUDP: ListeningSockets {
     var sockets: ListeningSockets = ofThisHost
-    for path in ["/proc/net/udp", "/proc/net/udp6"] { sockets.add(udp: lines(of: path, listenersOnly: false)) }
+    for path in ["/proc/net/udp", "/proc/net/udp6"] { sockets.add(udp: KernelSocket.lines(of: path, listenersOnly: false)) }
     return sockets
   }
 
@@ -40,36 +40,12 @@ package struct ListeningSockets {
 
   /// The users that would get a connection to the address.
   func owners(at address: IPAddress, port: UInt16) -> Set<uid_t> {
-    Self.places(serving: address).lazy.compactMap { listeners[.ip($0, port: port)] }.first ?? []
+    KernelSocket.places(serving: address).lazy.compactMap { listeners[.ip($0, port: port)] }.first ?? []
   }
 
   /// The users that may receive a datagram to the address. Users can share a UDP port, so shadowed sockets count too.
   func udpOwners(at address: IPAddress, port: UInt16) -> Set<uid_t> {
-    Set(Self.places(serving: address).flatMap { receivers[.ip($0, port: port)] ?? [] })
-  }
-
-  /// The bind addresses that would receive traffic for this address, most specific first.
-  private static func places(serving address: IPAddress) -> [IPAddress] {
-    [address.unmapped] + (address.isV6 ? [] : [.any]) + [.v6(high: 0, low: 0)]
-  }
-
-  /// Reads a socket list of the kernel. Listeners come first, so `listenersOnly` stops before the connections, which may be very many.
-  private static func lines(of path: String, listenersOnly: Bool) -> [UInt8] {
-    let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-    guard descriptor >= 0 else { return [] }
-    defer { close(descriptor) }
-    var text: [UInt8] = []
-    var part = [UInt8](repeating: 0, count: 16 * 1024)
-    while text.count < AdminLimits.socketListBytesMax {
-      let count = read(descriptor, &part, part.count)
-      guard count > 0 else { break }
-      text += part[..<count]
-      guard listenersOnly else { continue }
-      // A read may begin and end within a line, so look at the last line that is long enough to be parsed.
-      let last = part[..<count].split(separator: 0x0A).dropFirst().last { $0.count > 100 }
-      if let last, KernelSocket(last)?.state != .listening { break }
-    }
-    return text
+    Set(KernelSocket.places(serving: address).flatMap { receivers[.ip($0, port: port)] ?? [] })
   }
 
   /// Parses the lines of one of the kernel's socket lists.

@@ -120,6 +120,13 @@ extension WorkloadRegistration {
     if let peer { access.registrar = peer.user }
     access.own = Set([request.user ?? request.hostCapture?.user ?? access.registrar] + (request.allowedUsers ?? []))
     access.admitsAll = request.anyUser == true
+    // A supervisor announces the end of a command that it has started. That or capture says which processes are the application.
+    let isIdentified = request.announcesEnd == true || request.hostCapture != nil || request.network != nil
+    guard !isIdentified, request.port != 0, XDSRole(labels: request.labels) != .envoyGateway else { return }
+    guard (request.firstOwners ?? []).count <= WorkloadRequest.portsMax + 1 else {
+      throw AdminFailure.invalid("firstOwners names more users than a workload has ports")
+    }
+    firstOwners = request.firstOwners.map { .known(Set($0)) } ?? (request.allowedUsers == nil ? .awaited : .present)
   }
 }
 
@@ -246,6 +253,9 @@ extension WorkloadEventLine {
       self.event = "starting"
       detail = check.words(listening: ListeningSockets.ofThisHost.addresses)
       isCheckFailing = true
+    case .listening(let users):
+      self.event = "listening"
+      firstOwners = users.sorted()
     case .healthy: self.event = "healthy"
     case .unhealthy(let reason):
       self.event = "unhealthy"

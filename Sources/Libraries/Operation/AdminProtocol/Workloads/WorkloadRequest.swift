@@ -47,6 +47,8 @@ public struct WorkloadRequest: Codable, Sendable, Hashable {
   public var outboundPort: UInt16?
   /// The outbound address that the workload was given with that port.
   public var outboundAddress: String?
+  /// The users that listened first on the ports of a workload without a command, as the node has told them.
+  public var firstOwners: [UInt32]?
   /// Whether the workload was withdrawn under the node's previous process, and so must get no traffic.
   public var isWithdrawn: Bool?
   /// Whether the client withdraws the workload before a clean exit, so that any other disconnect is a crash.

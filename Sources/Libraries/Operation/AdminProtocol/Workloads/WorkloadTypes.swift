@@ -71,7 +71,7 @@ public struct WorkloadInfo: Codable, Sendable, Hashable {
 
 /// Lines the node sends while a workload's registration lives; the registration ends with the connection.
 public struct WorkloadEventLine: Codable, Sendable, Hashable {
-  /// registered, starting, healthy, unhealthy, withdrawn or failed.
+  /// registered, starting, listening, healthy, unhealthy, withdrawn or failed.
   public var event: String
   public var workload: String
   public var node: String
@@ -82,6 +82,8 @@ public struct WorkloadEventLine: Codable, Sendable, Hashable {
   public var isCaptured: Bool?
   /// True in a `starting` event that tells of failed health checks.
   public var isCheckFailing: Bool?
+  /// In a `listening` event, what the next registration gives as `WorkloadRequest.firstOwners`.
+  public var firstOwners: [UInt32]?
 
   public init(
     event: String, workload: String, node: String, detail: String, outboundAddress: String? = nil, outboundPort: UInt16? = nil,

@@ -45,15 +45,15 @@ enum ProblemChecks {
   }
 
   /// Names the other processes that hold the ports. The node cannot, since only root sees other users' processes.
-  private static func strangers(at status: NodeStatus) -> String {
+  private static func strangers(at status: NodeStatus) -> String? {
     let ports = Set(status.stoppedUnits.flatMap(\.ports))
     let found = Dictionary(
       grouping: ProcessSockets.all.filter {
         $0.tcp.contains { $0.state == .listening && $0.local.port.map(ports.contains) == true }
       }, by: \.command)
     let names = found.sorted { $0.key < $1.key }.map { "\($0.key) (process \($0.value.map(\.pid).min() ?? 0))" }
-    return
-      "\(names.isEmpty ? "that program" : names.joined(separator: ", ")) was not started by the unit, or has outlived it, so its own calls have no identity"
+    guard !names.isEmpty else { return nil }
+    return "\(names.joined(separator: ", ")) was not started by the unit, or has outlived it, so its own calls have no identity"
   }
 
   private static func area(of code: Problem.Code) -> CheckResult.Area {

@@ -61,6 +61,7 @@ final class RegistrationConnection {
       request.outboundAddress = event.outboundAddress
     }
     if events.contains(where: { $0.event == "withdrawn" }) { request.isWithdrawn = true }
+    request.firstOwners = events.compactMap(\.firstOwners).last ?? request.firstOwners
     return events
   }
 }

@@ -124,6 +124,13 @@ final class WorkloadSupervisor {
   private func handle(_ event: WorkloadEventLine) throws {
     // `beginStop` has already reported the withdrawal.
     if stopping, event.event == "withdrawn" { return }
+    if let owners = event.firstOwners {
+      for user in owners where user != 0 && user != geteuid() {
+        Terminal.errorLine(
+          "\(event.workload) on \(event.node): user \(user) listens on its port, and counts as the application")
+      }
+      return
+    }
     Terminal.errorLine("\(event.workload) on \(event.node): \(event.event)\(event.detail.isEmpty ? "" : ", \(event.detail)")")
     listenerSearch = event.isCheckFailing == true && request.port != 0 ? ListenerSearch() : nil
     guard event.event == "registered" else { return }

@@ -50,7 +50,7 @@ struct OtherPortListeners: Sendable {
 
   func owner(at address: SocketAddress) -> PortOwner {
     guard let ip = address.ip, let port = address.port else { return .nobody }
-    let listeners = Self.listeners(at: ip, among: ListenerTable.ofThisHost.entries(port: port) ?? [])
+    let listeners = ListenerTable.listeners(at: ip, among: ListenerTable.ofThisHost.entries(port: port) ?? [])
     if listeners.isEmpty { return .nobody }
     return units.values.first { listeners.allSatisfy($0.sockets.owns) }.map { .workload($0.key) } ?? .otherProgram
   }
@@ -69,16 +69,9 @@ struct OtherPortListeners: Sendable {
     if let network = workload.containerNetwork { return network.application.isLoopback ? nil : workload.address }
     guard let unit = units[index], let open = ListenerTable.ofThisHost.entries(port: port) else { return nil }
     let own = unit.addresses.first { address in
-      let listeners = Self.listeners(at: address, among: open)
+      let listeners = ListenerTable.listeners(at: address, among: open)
       return !listeners.isEmpty && listeners.allSatisfy(unit.sockets.owns)
     }
     return own?.description
-  }
-
-  /// The sockets that would get a connection to `address`. As in the kernel, one that is bound to the address wins over a wildcard.
-  private static func listeners(at address: IPAddress, among open: [ListenerTable.Entry]) -> [ListenerTable.Entry] {
-    let accepting = open.filter { $0.accepts(at: address) }
-    let bound = accepting.filter { !$0.address.isUnspecified }
-    return bound.isEmpty ? accepting : bound
   }
 }

@@ -256,7 +256,8 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
       policy, lease.cluster?.load, inboundAdmission?.limits, application: inboundAdmission?.target.endpoint)
     do throws(ProxyError.ConnectFailure) {
       let opened = try worker.connector.openUpstream(
-        key, to: target, address.security, limits, state, http2: http2, within: timeout, for: self)
+        key, to: target, address.security, limits, state, http2: http2, within: timeout,
+        from: inboundAdmission?.origin(in: state) ?? .node, for: self)
       guard let opened else { return fail(503, .upstreamOverflow, .overflow) }
       begin(on: opened.upstream, isReady: opened.isReady)
     } catch {

@@ -1,9 +1,8 @@
 import Glibc
 import Networking
-import Primitives
 
 /// A process of this host as others find it in /proc.
-public struct CallingProcess {
+public struct CallingProcess: Sendable {
   let id: pid_t
 
   /// Returns nil if the peer has ended, or another user has its process id now: a connection can outlive its process.
@@ -62,45 +61,5 @@ public struct CallingProcess {
     var bytes = [UInt8](repeating: 0, count: 4096)
     let count = read(descriptor, &bytes, bytes.count)
     return String(decoding: bytes.prefix(max(0, count)), as: UTF8.self)
-  }
-}
-
-/// The process that has registered a workload.
-public struct Registrar: Sendable, Hashable {
-  public let process: pid_t
-  let users: WorkloadUsers
-  public let workload: WorkloadKey
-  public let account: AccountKey
-
-  /// Whether the peer is this registrar. The user is compared too, since the process id may have been reused.
-  public func isSame(as peer: PeerCredentials) -> Bool { process == peer.process && users.registrar == peer.user }
-
-  /// Refuses a peer that runs as none of the workload's users, as a hardened cluster requires.
-  public func denial(of peer: PeerCredentials, asking server: String) -> DeniedAction? {
-    if users.admits(peer.user) { return nil }
-    return DeniedAction(
-      .user(uid: peer.user), mayNot: "use \(server) as \(workload)", needs: "the workload's own user",
-      remedy: "start the workload with: mesh-node run --allow-user \(peer.user)", process: peer.process)
-  }
-}
-
-extension [Registrar] {
-  /// Finds the registering process that is the peer's ancestor, or else those with the same systemd service and user. The user
-  /// matters, since cron runs all jobs in one service.
-  public func owning(_ peer: PeerCredentials) -> [Registrar] {
-    guard !isEmpty, let caller = CallingProcess(peer) else { return [] }
-    if let ancestor = ancestor(of: caller) { return [ancestor] }
-    guard let service = caller.service, service != CallingProcess(id: getpid()).service else { return [] }
-    return filter {
-      ($0.users.registrar == peer.user || $0.users.own.contains(peer.user)) && CallingProcess(id: $0.process).service == service
-    }
-  }
-
-  /// The nearest registrar among the process and its ancestors.
-  func ancestor(of caller: CallingProcess) -> Registrar? {
-    for ancestor in caller.lineage {
-      if let known = first(where: { $0.process == ancestor }) { return known }
-    }
-    return nil
   }
 }
