@@ -54,12 +54,6 @@ struct HealthProbe {
     }
   }
 
-  /// Runs a single, one-off probe.
-  static func probe(_ address: SocketAddress?, _ check: HealthCheck, on loop: EventLoop) async -> HealthVerdict {
-    var probe = HealthProbe()
-    return await probe.probe(address, check, on: loop)
-  }
-
   /// Probes with or without TLS, as last time. If the port does not understand that, it tries the other.
   private mutating func ask(
     _ address: SocketAddress, _ path: String, within limit: Duration, on loop: EventLoop,
