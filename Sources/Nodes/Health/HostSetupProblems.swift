@@ -15,10 +15,10 @@ struct HostSetupProblems: NodeComponent {
   private let parts: NodeParts
   private let cluster: ClusterRuntime
   private let disk: DiskProbe<Disk>
-  private let unknownCallers: String? =
+  private let slowLookups: String? =
     SocketOwners.areTold
     ? nil
-    : "the kernel does not tell the user of a connection, so the http_proxy ports refuse all calls; "
+    : "the kernel lacks tcp_diag, so finding the user of each new connection is slow; "
       + "run modprobe tcp_diag, and reload the node"
 
   init(parts: NodeParts, cluster: ClusterRuntime) {
@@ -33,7 +33,7 @@ struct HostSetupProblems: NodeComponent {
 
   func problems() async -> [Problem] {
     let disk = await disk.value
-    let obstacles = [disk?.socketObstacle, OpenFiles.warning, unknownCallers].compactMap(\.self)
+    let obstacles = [disk?.socketObstacle, OpenFiles.warning, slowLookups].compactMap(\.self)
     let placement = NodePlacement.note(of: parts.node, in: parts.file).map { Problem(.settings, $0) }
     return obstacles.map { Problem(.hostSetup, $0) } + [lackOfSpace(disk?.availableBytes), placement].compactMap(\.self)
   }
