@@ -279,7 +279,7 @@ def test_strict_ports_refuse_plain_text_also_without_a_node(lab):
     with lab.applied(STRICT):
         assert is_refused(outside_tries(f"{N1}:8000")) and is_refused(outside_tries(f"[{N1_V6}]:8000"))
         assert web_calls(lab, "api:9000")["identity"] == "web"
-        assert "STRICT does not hold" not in lab.n1.text("mesh-node status")
+        assert "around the node" not in lab.n1.text("mesh-node status")
         refusals = lab.n2.json("mesh-node explain --latest -o json")["refusals"]
         assert {OUTSIDE, OUTSIDE_V6} <= {r["source"] for r in refusals if (r["destination"], r["reason"]) == ("default/web", "mtls_required")}
         eventually(lambda: "STRICT mutual TLS refuses plaintext calls" in lab.n2.text("mesh-node top"), "top names the resets")
@@ -290,6 +290,20 @@ def test_strict_ports_refuse_plain_text_also_without_a_node(lab):
         assert is_refused(web_tries(lab, f"{lab.api_address}:9000"))
         start_node(lab)
     eventually(lambda: outside_tries(f"{N1}:8000").returncode == 0, "the port is permissive again", 60)
+
+
+def test_without_a_node_only_what_policies_restrict_is_closed(lab):
+    public = ("AuthorizationPolicy", "public", {"rules": [{"to": [{"operation": {"ports": ["8001"]}}]}]})
+    confined = ("Sidecar", "closed", {"outboundTrafficPolicy": {"mode": "REGISTRY_ONLY"}, "egress": [{"hosts": ["*/*"]}]})
+    with lab.applied(public, confined):
+        lab.n1.run("systemctl stop mesh-node")
+        for _ in ("stopped", "as after a boot"):
+            assert is_refused(outside_tries(f"{N1}:8000")) and "web" in shell(greeting(N1, 8001)).stdout
+            assert is_refused(web_tries(lab, OUTSIDE)) and web_calls(lab, "localhost:8000")["name"] == "web"
+            assert lab.n1.succeeds(f"{CURL} localhost:8000") and is_refused(lab.n1.run(f"runuser -u daemon -- {CURL} localhost:8000", check=False))
+            lab.n1.run("nft flush ruleset; systemctl restart mesh-ports")
+        lab.n1.run("systemctl start mesh-node")
+    start_node(lab)
 
 
 def test_names(lab):
@@ -713,3 +727,11 @@ def test_hosts_without_ipv6_or_the_capability(lab):
     lab.n2.write("/etc/systemd/system/mesh-node.service.d/weak.conf", "[Service]\nAmbientCapabilities=\n")
     lab.n2.run("systemctl daemon-reload; systemctl stop mesh-node; systemctl start mesh-node")
     lab.n2.refuses(run, "needs CAP_NET_ADMIN")
+    listener = "--service open --port 7400 --user nobody -- python3 /opt/app.py open 7400"
+    lab.n2.run(f"systemd-run -q -u run-open mesh-node run {listener}")
+    lab.n2.await_service("open")
+    with lab.applied(STRICT):
+        checked = lab.n2.run("mesh-node check", check=False)
+        assert checked.returncode and "default/open-v1 do not hold" in checked.stdout, checked
+        lab.n2.run("systemctl stop run-open")
+        lab.n2.refuses(f"mesh-node run {listener}", "--address 127.0.0.1")
