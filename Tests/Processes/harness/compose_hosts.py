@@ -95,20 +95,26 @@ class DockerHost(shop.Host):
 
 
 class ComposeHosts(shop.Shop):
-    def __init__(self, program: str, engine: Engine, is_whole: bool = False) -> None:
+    def __init__(self, program: str, engine: Engine, is_whole: bool = False, package: str | None = None) -> None:
+        """`package` is a finished one, to install instead of the program's."""
         super().__init__(program, engine.image, is_whole)
         self.engine: Engine = engine
+        self.package: str | None = package
 
     def open(self) -> None:
         self.open_front()
         self.back: DockerHost = self.add_host("back")
         self.back.run(f"mesh-node join {self.front.json('mesh-node token create -o json')['token']}")
 
-    def open_front(self) -> None:
+    def open_site(self) -> None:
         self.directory: str = self.enter_context(tempfile.TemporaryDirectory(prefix="mesh-compose-"))
-        shell(f"DPKG_DEB_COMPRESSOR_TYPE=none {ROOT}/scripts/package/deb {self.program} {self.directory}")
+        if not self.package:
+            shell(f"DPKG_DEB_COMPRESSOR_TYPE=none {ROOT}/scripts/package/deb {self.program} {self.directory}")
         self.enter_context(namespaces.own_host())
         self.become_site()
+
+    def open_front(self) -> None:
+        self.open_site()
         self.front: DockerHost = self.add_host("front")
         self.front.run(f"mesh-node bootstrap site --address {self.front.address}")
 
@@ -124,6 +130,6 @@ class ComposeHosts(shop.Shop):
             host.copy(file, f"/opt/compose/{file.name}")
         if self.engine.compose:
             host.copy(self.engine.compose, "/usr/local/lib/docker/cli-plugins/docker-compose")
-        host.copy(f"{self.directory}/mesh-node.deb", "/opt/mesh-node.deb")
+        host.copy(self.package or f"{self.directory}/mesh-node.deb", "/opt/mesh-node.deb")
         host.run(f"dpkg -i /opt/mesh-node.deb; {IMAGE}")
         return host

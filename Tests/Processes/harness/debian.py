@@ -142,6 +142,8 @@ class DebianHost:
         """
         self.name, self.libraries, self.disk, self.image = name, libraries, disk, image
         self.pid = None
+        # For a boot at which some units never start.
+        self.awaits_all_units = True
 
     def __enter__(self):
         self.scratch = tempfile.mkdtemp(prefix="mesh-debian-")
@@ -176,6 +178,8 @@ class DebianHost:
         if not os.path.exists(f"{self.group}/init.scope"):
             return False
         self.pid = int(subprocess.check_output(["pgrep", "--parent", str(self.process.pid)]))
+        if not self.awaits_all_units:
+            return self.run("systemctl is-active basic.target", check=False).returncode == 0
         return self.run("systemctl is-system-running --wait", check=False).stdout.strip() in ("running", "degraded")
 
     def remove_group(self):

@@ -166,7 +166,7 @@ def docker(version: int = 28, packages: Sequence[str] = ()) -> compose_hosts.Eng
 
 
 if __name__ == "__main__":
-    for download in (xds_packages, kubernetes_clients, debian_image):
+    for download in (xds_packages, kubernetes_clients, debian_image, functools.partial(docker, 26)):
         # The ring tries again, and reports the reason.
         with contextlib.suppress(DeclaredSkip, pytest.fail.Exception, subprocess.CalledProcessError, RuntimeError):
             download()
