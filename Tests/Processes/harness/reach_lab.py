@@ -48,7 +48,7 @@ docker network prune -f
 mesh-node detach --all
 cd {UNITS}; units=$(grep -ls '^Description=reach' *.service || true)
 [ -z "$units" ] || {{ systemctl stop $units; rm -f $units; (cd multi-user.target.wants; rm -f $units); }}
-systemctl reset-failed; rm -f {FOLDER}/*
+systemctl daemon-reload; systemctl reset-failed; rm -f {FOLDER}/*
 """
 
 
@@ -383,6 +383,7 @@ class Play(contextlib.ExitStack):
         self.front.run(f"cp -p /etc/mesh/cluster.json /opt; sed -i '1s/{{/{{,/' /etc/mesh/cluster.json; {self.override('mesh-workload@', 'TimeoutStartSec=3')}")
         try:
             self.front.switch_off()
+            self.front.awaits_all_units = False
             self.front.__enter__()
             assert not self.front.succeeds("systemctl is-active mesh-node")
             self.await_peers(str(way) for way in self.scene.targets if way not in STARTED_BY_RUN)
