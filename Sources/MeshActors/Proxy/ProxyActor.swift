@@ -71,8 +71,10 @@ public distributed actor ProxyActor: MeshActor {
   /// Who listens at an undeclared port of this host.
   ///
   /// - Parameter address: `IP:PORT`
-  public distributed func portOwner(at address: String) -> PortOwner {
-    (try? SocketAddress(parsing: address)).map(publisher.runtime.owner) ?? .nobody
+  public distributed func portOwner(at address: String) async throws -> PortOwner {
+    // Until its workloads have registered again, a new process would take their listeners for those of other programs.
+    guard await !publisher.isHolding else { throw MeshError(.unavailable, "this node is starting") }
+    return (try? SocketAddress(parsing: address)).map(publisher.runtime.owner) ?? .nobody
   }
 
   public distributed func servedRevision() async -> UInt64 { await publisher.servedRevision }

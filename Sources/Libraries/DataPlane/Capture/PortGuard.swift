@@ -79,8 +79,7 @@ public struct PortGuard: Hashable, Sendable, Codable {
     return located
   }
 
-  /// Some programs, such as PostgreSQL, listen at a list of addresses. A listener counts as the application's if it has the user
-  /// and the control group of the one at the registered address.
+  /// The application's other addresses. Some programs, such as PostgreSQL, listen at a list of them.
   ///
   /// - Parameter taken: where other workloads and the node itself listen.
   public func furtherAddresses(among listeners: [ListenerTable.Entry], besides taken: Set<SocketAddress>) -> Set<IPAddress> {
@@ -89,7 +88,7 @@ public struct PortGuard: Hashable, Sendable, Codable {
     let known = atPorts.filter { addresses.contains($0.address) }
     let further = atPorts.filter { listener in
       !taken.contains(.ip(listener.address, port: listener.port))
-        && known.contains { $0.user == listener.user && $0.controlGroup == listener.controlGroup }
+        && known.contains(where: listener.isOfSameProgram)
     }
     return Set(further.map(\.address)).subtracting(addresses)
   }

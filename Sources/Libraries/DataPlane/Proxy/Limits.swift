@@ -213,7 +213,7 @@ public enum ProxyLimits {
   static let portOwnerKnownFor: Duration = .seconds(1)
   /// How long to skip port owner queries to an unresponsive node, so that connections to its host are not delayed.
   static let portOwnerSilence: Duration = .seconds(5)
-  /// The size of the port owner cache, which has an entry for each port called within a second.
+  /// The size of the port owner cache, which has an entry for each port that has been called.
   static let portOwnersMax: Int = 4_096
   /// The back-off for binding the SYN queue: the previous process soon frees it, but without the privilege it never works.
   static let synQueuePauses: ClosedRange<Duration> = .milliseconds(50)...Duration.seconds(60)

@@ -57,7 +57,7 @@ public actor SnapshotPublisher {
   /// Whether something has changed since the present round began, so that another has to follow.
   private var isStale = false
   private var isDraining = false
-  private var isHolding = false
+  private(set) var isHolding = false
   private var isClosed = false
   private var reopening: Task<Void, Never>?
   /// Is called whenever the set of ports that cannot be opened changes.

@@ -13,6 +13,9 @@ public final class ListenerTable: Sendable {
     /// By `SO_BINDTODEVICE`.
     let isBoundToDevice: Bool
 
+    /// The kernel does not name a socket's process, so its user and its control group stand for that.
+    public func isOfSameProgram(as other: Entry) -> Bool { user == other.user && controlGroup == other.controlGroup }
+
     /// Whether this socket accepts connections to the given address in its network namespace.
     public func accepts(at called: IPAddress) -> Bool {
       guard address.isUnspecified else { return address == called.unmapped }

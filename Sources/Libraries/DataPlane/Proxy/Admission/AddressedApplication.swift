@@ -46,13 +46,31 @@ struct HostAddresses {
 
   /// The application of this node that a connection to this address gets to.
   mutating func application(at address: SocketAddress, in state: ServingState, now: Instant) -> AddressedApplication? {
-    guard let found = application(at: address, among: state.inboundTargets, now: now) else { return nil }
-    if found.isRegistered || !state.otherPorts.isOfOtherServer(address, thanLocal: found.target.localWorkload) { return found }
+    let found = application(at: address, among: state.inboundTargets, now: now)
+    if found?.isRegistered == true { return found }
+    // The node's own connections pass the packet rules, so it has to find every listener that those rules guard.
+    guard let ip = address.ip?.unmapped, let port = address.port,
+      found != nil || (state.localCallers != nil && contains(ip, at: now))
+    else { return nil }
+    let isOfOtherServer: Bool =
+      found.map { state.otherPorts.isOfOtherServer(address, thanLocal: $0.target.localWorkload) } ?? false
+    if found != nil, !isOfOtherServer, !ip.isLoopback { return found }
     // The listener at this address may belong to a workload that has not declared the port.
-    guard let owner = state.otherPorts.owner(at: address).workload.flatMap({ state.localWorkload(key: $0) }) else { return nil }
-    return state.inboundTargets.otherPort(found.target.port, ofLocal: owner).map {
-      AddressedApplication(target: $0, isRegistered: false)
+    if let owner = state.otherPorts.owner(at: address).workload.flatMap({ state.localWorkload(key: $0) }) {
+      return AddressedApplication(target: state.inboundTargets.port(port, ofLocal: owner, at: ""), isRegistered: false)
     }
+    if found != nil { return isOfOtherServer ? nil : found }
+    guard let target = state.inboundTargets.onLoopback(port: port),
+      let registered = IPAddress(state.snapshot.localWorkloads[target.localWorkload].address),
+      Self.isOneProgram(at: ip, and: registered, port: port)
+    else { return nil }
+    return AddressedApplication(target: target, isRegistered: false)
+  }
+
+  private static func isOneProgram(at one: IPAddress, and other: IPAddress, port: UInt16) -> Bool {
+    let open = ListenerTable.ofThisHost.entries(port: port) ?? []
+    guard let first = ListenerTable.listeners(at: one, among: open).first else { return false }
+    return ListenerTable.listeners(at: other, among: open).contains(where: first.isOfSameProgram)
   }
 
   @inline(__always) fileprivate mutating func application(

@@ -149,7 +149,8 @@ final class ServingState: Sendable {
     clientAddresses = ClientAddresses(state.snapshot, transparent: state.transparentWorkloads)
     otherPorts = OtherPortListeners(state.snapshot, owners: state.socketOwners)
     // Count down from -2, since -1 is `UpstreamKey`'s source for applications.
-    outsideSource = old.map { $0.outsideSource &- (targets.isWithin($0.inboundTargets) ? 0 : 1) } ?? -2
+    let beginsToGuard: Bool = old?.localCallers == nil && state.localCallers != nil
+    outsideSource = old.map { $0.outsideSource &- (targets.isWithin($0.inboundTargets) && !beginsToGuard ? 0 : 1) } ?? -2
     fence = LocalEndpointFence(state.snapshot, state.confinement)
     tls = TLSMaterial(
       state.snapshot, state.identities, inboundNames: inboundTargets.names, upstream: upstreamTLS, after: old?.tls)

@@ -53,9 +53,9 @@ struct PortProbe {
 
   /// Finds which other nodes and containers can connect to each place. Other nodes can try only the node's address.
   func exposures(of places: [SocketAddress]) -> [PortExposure] {
-    let standIns: [StandIn?] = places.map { $0.ip == nodeAddress ? try? StandIn(at: $0) : nil }
-    defer { withExtendedLifetime(standIns) {} }
-    let tried: [SocketAddress] = zip(places, standIns).map { $1?.address ?? $0 }
+    let listeners: [ProbeListener?] = places.map { $0.ip == nodeAddress ? try? ProbeListener(at: $0) : nil }
+    defer { withExtendedLifetime(listeners) {} }
+    let tried: [SocketAddress] = zip(places, listeners).map { $1?.address ?? $0 }
     let answers: [PortSurvey] = askNodes(tried.filter { $0.ip == nodeAddress }.compactMap(\.port).filter { $0 != 0 })
     let onBridges: [IPAddress] = Self.bridgeAddresses()
     return tried.map { place in
@@ -98,7 +98,7 @@ struct PortProbe {
 }
 
 /// A port without a listener refuses as a firewall does. So this listens there during a probe, unless another socket does.
-private final class StandIn {
+private final class ProbeListener {
   /// Has the port that the kernel chose, if port 0 was asked for.
   let address: SocketAddress
   private let listener: Listener

@@ -14,6 +14,8 @@ public final class RemotePortOwners: Sendable {
     var ask: Ask?
     var owners: [SocketAddress: (owner: PortOwner, until: Instant)] = [:]
     var silentUntil: [NodeName: Instant] = [:]
+
+    func lastOwner(at address: SocketAddress) -> PortOwner { owners[address]?.owner ?? .nobody }
   }
 
   private let book: Mutex<Book> = Mutex(Book())
@@ -24,11 +26,12 @@ public final class RemotePortOwners: Sendable {
   func known(at address: SocketAddress, of node: NodeName, now: Instant) -> PortOwner? {
     book.withLock { book in
       if let known = book.owners[address], now < known.until { return known.owner }
-      return book.ask == nil || book.silentUntil[node].map { now < $0 } == true ? .nobody : nil
+      return book.ask == nil || book.silentUntil[node].map { now < $0 } == true ? book.lastOwner(at: address) : nil
     }
   }
 
-  /// If the node does not respond, the call proceeds as non-mesh traffic, and the other host authorizes it as such.
+  /// If the node does not respond, as during its reload, its last answer counts. Without one, the call proceeds as non-mesh
+  /// traffic, and the other host authorizes it as such.
   public func ask(about address: SocketAddress, of node: NodeName, then: @escaping @Sendable (PortOwner) -> Void) {
     guard let ask = book.withLock({ $0.ask }) else { return then(.nobody) }
     ask(node, address, ProxyLimits.portOwnerTimeout) { then(self.note($0, at: address, of: node)) }
@@ -40,12 +43,13 @@ public final class RemotePortOwners: Sendable {
     // Trust a node's response only if it names one of that node's own workloads.
     if case .workload(let key) = answer, !key.hasSuffix("@\(node)") { answer = nil }
     let now = EventLoop.monotonicNow()
-    book.withLock { book in
-      if book.owners.count >= ProxyLimits.portOwnersMax { book.owners.removeAll() }
+    return book.withLock { book in
       book.silentUntil[node] = answer == nil ? now + ProxyLimits.portOwnerSilence : nil
+      guard let answer else { return book.lastOwner(at: address) }
+      if book.owners.count >= ProxyLimits.portOwnersMax { book.owners.removeAll() }
       // Do not cache a closed port, which may open at any moment.
-      if let answer, answer != .nobody { book.owners[address] = (answer, now + ProxyLimits.portOwnerKnownFor) }
+      book.owners[address] = answer == .nobody ? nil : (answer, now + ProxyLimits.portOwnerKnownFor)
+      return answer
     }
-    return answer ?? .nobody
   }
 }
