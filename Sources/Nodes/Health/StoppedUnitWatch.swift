@@ -2,6 +2,7 @@ import Admin
 import FeatureSupport
 import MeshActors
 import Networking
+import Primitives
 import Problems
 
 /// Reports other programs on the ports of workloads, and of systemd units that are attached to the mesh but stopped.

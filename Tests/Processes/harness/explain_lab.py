@@ -140,6 +140,15 @@ class ExplainLab(TwoHosts):
         except (OSError, http.client.HTTPException):
             return CLOSED
 
+    def make_without_mesh(self, call: Call, address: str) -> str | int:
+        """The same call from a program of n1 that is no workload."""
+        with contextlib.suppress(ConnectionError):
+            with inside("n1"):
+                connection = socket.create_connection((address, call.port), timeout=60)
+            with connection:
+                return ask(connection, call, call.path)
+        return CLOSED
+
     def send_datagram(self, port: int) -> str:
         """Silence proves nothing, so the gateway has to count the datagram as dropped."""
         def dropped() -> float:

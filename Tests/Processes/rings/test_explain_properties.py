@@ -39,7 +39,11 @@ def foretold(lab, call, explanation):
 
     verdict, is_read = explanation["verdict"], explanation["method"] not in ("TCP", "UDP")
     unreached = 503 if is_read else CLOSED
-    named = lab.listening.get(({**HOSTS_FILE, **ZONE}.get(call.host, call.host), call.port), unreached)
+    address = {**HOSTS_FILE, **ZONE}.get(call.host, call.host)
+    named = lab.listening.get((address, call.port), unreached)
+    # A call that leaves the mesh has no identity at the other host, whose policies hold at the port.
+    if address == lab.addresses["n2"] and named != unreached:
+        named = {CLOSED: unreached}.get(outcome := lab.make_without_mesh(call, address), outcome)
     if verdict["kind"] == "passthrough":
         return {named}
     missing = {unreached for share in explanation["split"] if not share["exists"]}

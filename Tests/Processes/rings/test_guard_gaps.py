@@ -101,12 +101,14 @@ def test_a_guard_that_is_attached_to_nothing_says_so_everywhere(site, kind, writ
         assert (said.count(code), site.enforced(kind), site.analyzed(), bool(site.told("notes"))) == (1, "no", [code], True), said
 
 
-def test_a_guard_that_is_attached_is_not_named_until_its_target_is_deleted(site):
+def test_a_guard_that_is_attached_is_not_named_and_keeps_its_target_from_being_deleted(site):
     extra = route("HTTPRoute", "extra", "web", "backendRefs: [{name: web, port: 80}]", "hostnames: [extra.test],")
     site.apply(extra)
     with site.applied(policy("guard", f"targetRefs: [{{kind: HTTPRoute, name: extra}}], {PASSWORDS}"), options=("--wait", "--strict")):
         assert (site.enforced("securitypolicy"), site.analyzed(), site.told("notes")) == ("yes", [], [])
-        assert "MESH0060" in site.delete(extra) and site.enforced("securitypolicy") == "no"
+        said = site.submit("delete", [extra], ("--wait",), check=False)
+        assert "MESH0060" in said and "MESH0061" in said and site.enforced("securitypolicy") == "yes", said
+    site.delete(extra)
 
 
 @pytest.mark.parametrize("written", [custom("echo", "{}"), authorization(f"{DOOR}, action: CUSTOM, provider: {{name: web}}, rules: [{{}}]")],

@@ -318,7 +318,13 @@ def test_a_safe_start_lets_no_rewrite_lead_to_a_closed_path(lab):
 def test_a_safe_start_lets_no_client_set_the_header_of_a_login_whose_route_is_left_out(lab):
     staff = login("default/staff", target("VirtualService", "admin"), "boss", "x-user")
     admin = at_door("default/admin", under("/admin", to("site")))
-    with lab.applied(DOOR, at_door("default/rest", to("site")), *staff), lab.applied(admin), lab.safe_start():
+    others = [DOOR, at_door("default/rest", to("site")), *staff]
+    lab.apply(*others)
+    lab.apply(admin)
+    # The route cannot be deleted without its login.
+    with contextlib.ExitStack() as cleanup:
+        cleanup.callback(lab.delete, admin, *others)
+        cleanup.enter_context(lab.safe_start())
         response = lab.get(ISTIO_PORT, "a.test", "/public", {"x-user": "forged"})
         assert response.status == 200 and not response.received("x-user")
 

@@ -166,7 +166,7 @@ def test_a_node_starts_with_the_permissions_without_a_quorum(site):
 
 
 def test_check_names_each_permission_and_later_objects_get_none(site):
-    site.apply(entry("named", "later", "db.example", 80), node="n2")
+    site.apply(entry("named", "later", "198.51.100.7", 80), node="n2")
     said = " ".join(site.ended("check", node="n1").stdout.split())
     for key, value in [("socketRoots", f"{site.files}/bank/s"), ("fileRoots", f"{site.files}/bank/key"), ("scriptNamespaces", "bank"),
                        ("localEndpointNamespaces", "bank"), ("localEndpointNamespaces", "mail")]:

@@ -80,10 +80,11 @@ def site(mesh_node):
         yield site
 
 
-def test_the_first_worker_token_revokes_tokens_whose_key_is_in_the_log(site):
+def test_a_worker_token_leaves_the_other_tokens_valid(site):
     earlier = site.get("n1", "token", "create")
     made = site.attempt("token", "create", "--worker", "--allow", "shop", "--uses", "2", "-o", "json")
-    assert earlier["id"] in made.stderr and "revoked" in made.stderr
+    assert "revoked" not in made.stderr
+    site.do("n1", "token", "revoke", earlier["id"])
     assert [(token["nodeClass"], token["allow"]) for token in site.get("n1", "token", "list")] == [("worker", ["shop"])]
     site.worker_token = json.loads(made.stdout)["token"]
 

@@ -138,7 +138,7 @@ def check_attachment(hosts):
     eventually(lambda: "spare" not in healthy(hosts[0]), "spare is withdrawn", 60)
     hosts[2].run("systemctl start spare")
     settle(hosts)
-    assert {one["serviceAccount"] for one in ask(hosts[0], "workload list") if one.get("service") in UNITS} == {"default"}
+    assert {one["serviceAccount"] for one in ask(hosts[0], "workload list") if one.get("service") in UNITS} == {"front", "back", "default"}
     assert "usage error" not in hosts[2].run("journalctl").stdout
 
 
@@ -159,7 +159,8 @@ def test_the_last_release_is_set_up(hosts, issuer, written):
         host.run(f"mesh-node join {ask(hosts[0], 'token create')['token']}")
     for unit, (index, port, called) in UNITS.items():
         hosts[index].write(f"/etc/systemd/system/{unit}.service", f"[Service]\nUser=nobody\nExecStart=/usr/bin/python3 /opt/app.py 0.0.0.0 {port} {called}\n")
-        hosts[index].run(f"systemctl start {unit}; mesh-node attach {unit} --service-account {unit} --port {port} --now")
+        account = "" if unit == "spare" else f"--service-account {unit}"
+        hosts[index].run(f"systemctl start {unit}; mesh-node attach {unit} {account} --port {port} --now")
     hosts[0].run("mesh-node apply --wait -f -", input=f"{ROUTES}---\n{json.dumps(issuer)}")
     hosts[0].run("systemd-run -q -u local python3 /opt/app.py 127.0.0.1 9004; mesh-node apply --wait -f -", input=OBJECTS)
     hosts[0].run(f"mesh-node cert keep mail.test --directory {os.path.dirname(KEY)} --run 'touch /opt/renewed' --install")

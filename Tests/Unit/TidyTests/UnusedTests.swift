@@ -23,6 +23,7 @@ import Testing
 
   /// Name → why it stays.
   static let exceptions: [String: String] = [
+    "hardened": "the commands of 0.6.0 read it in a status",
     "watchTermination": "for users of the library Transport",
     "makeActor": "for users of the library Transport",
     "memberUpdates": "for users of the library ActorCluster",

@@ -1,4 +1,5 @@
 import Glibc
+import Primitives
 
 /// Who has sent a SYN over loopback. The kernel knows the sender only on output, and the listener only on input, so the packet's
 /// priority carries the one to the other. A program needs CAP_NET_ADMIN or CAP_NET_RAW to set such a priority itself.

@@ -86,7 +86,7 @@ struct StorageTests {
     } catch let error as StorageError {
       guard case .corrupt(let file, _) = error else { Issue.record("\(error)"); return }
       #expect(file.hasSuffix("raft.db"))
-      #expect(error.description.contains("move the data directory away"))
+      #expect(error.description.contains("move the data directory and cluster.json away"))
     }
   }
 

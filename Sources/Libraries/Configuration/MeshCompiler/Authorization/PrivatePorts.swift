@@ -22,7 +22,9 @@ struct PrivatePorts {
     rules = kinds.enumerated().compactMap { number, admits in
       let ports = labels.filter { ($0.admitsContainers, $0.admitsReplicas) == admits }.map { ValueMatch.ports($0.ports) }
       guard !ports.isEmpty else { return nil }
-      let admitted = neighbours.filter { admits.containers || $0.sharesNetwork(with: record) }.map(\.address) + [record.address] + Self.loopback
+      let admitted =
+        neighbours.filter { admits.containers || $0.sharesNetwork(with: record) }.map(\.address) + [record.address]
+        + Self.loopback
       var source = [
         AttributeTest(.namespace, any: [.present], none: [.exact(Array(rootNamespace.utf8))]),
         AttributeTest(

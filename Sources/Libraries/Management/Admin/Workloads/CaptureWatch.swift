@@ -69,7 +69,8 @@ package actor CaptureWatch: NodeComponent {
     let served: ServedSnapshot? = await snapshots.serving
     let open: [WorkloadRegistration] = served.map { Self.unrestricted(captured, in: $0) } ?? []
     let notes: [Problem] = served?.hasDefaultDeny == true ? Self.openNamespaces(of: open) : Self.openedPorts(of: open)
-    return unguarded + (blocked.isEmpty ? [] : [redirect]) + Self.hiddenClients(of: captured) + Self.openPorts(of: captured) + openSockets
+    return unguarded + (blocked.isEmpty ? [] : [redirect]) + Self.hiddenClients(of: captured) + Self.openPorts(of: captured)
+      + openSockets
       + notes
   }
 

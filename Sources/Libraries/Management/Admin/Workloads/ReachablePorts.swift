@@ -1,6 +1,7 @@
 import AdminProtocol
 import MeshActors
 import Networking
+import Primitives
 import Proxy
 
 extension ServedSnapshot {
