@@ -1,4 +1,5 @@
 import Capture
+import Cluster
 import Glibc
 import Networking
 import Primitives
@@ -32,6 +33,8 @@ public final class ApplicationOwners: ApplicationOwnership {
     /// The users that were verified, each with the process that proved it, if one did.
     var verified: [uid_t: (process: CallingProcess?, until: Instant)] = [:]
     var listening: Set<uid_t> = []
+    /// The users of the registrar's descendants, and when to look for them again.
+    var descendants: (users: Set<uid_t>, until: Instant) = ([], .zero)
     var refused: (stranger: Stranger, until: Instant)?
   }
 
@@ -44,6 +47,7 @@ public final class ApplicationOwners: ApplicationOwnership {
   private let registrar: pid_t?
   private let group: ControlGroup?
   private let state: Mutex<State> = Mutex(State())
+  private let began: Instant = EventLoop.monotonicNow()
 
   /// - Parameters:
   ///   - places: the declared ports in the host's network.
@@ -61,8 +65,8 @@ public final class ApplicationOwners: ApplicationOwnership {
   /// Nil while they are awaited.
   var firstOwners: Set<uid_t>? { state.withLock { $0.first } }
 
-  /// The first owners and the owners at the last survey, without the named users.
-  var found: Set<uid_t> { state.withLock { $0.listening.union($0.first ?? []) }.subtracting(named) }
+  /// The first owners, and the owners and descendants at the last survey, without the named users.
+  var found: Set<uid_t> { state.withLock { $0.listening.union($0.first ?? []).union($0.descendants.users) }.subtracting(named) }
 
   /// The stranger that was last refused a connection at an address that surveys leave out, such as a Sidecar's `defaultEndpoint`.
   var strangerAtOtherAddress: Stranger? {
@@ -92,7 +96,18 @@ public final class ApplicationOwners: ApplicationOwnership {
       state.listening = listening
       if !listening.isEmpty { state.first = state.first ?? listening }
     }
+    surveyDescendants()
     return (stranger, silent)
+  }
+
+  /// A command that starts as root may do its work as another user, as nginx does, and packet rules know it only by its users.
+  /// Programs change their user at their start, so the pauses grow.
+  private func surveyDescendants() {
+    let now: Instant = EventLoop.monotonicNow()
+    guard let registrar, group == nil, named.contains(0), state.withLock({ $0.descendants.until <= now }) else { return }
+    let processes = processTree(from: registrar, atMost: WorkloadLimits.descendantsMax).dropFirst()
+    let users: Set<uid_t> = Set(processes.compactMap { CallingProcess(id: $0).user })
+    state.withLock { $0.descendants = (users, now + min((now - began) / 4, WorkloadLimits.userVerifiedFor)) }
   }
 
   public func owner(at address: SocketAddress, seen: uid_t?) -> ListenerOwner {

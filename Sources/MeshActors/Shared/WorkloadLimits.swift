@@ -20,6 +20,8 @@ public enum WorkloadLimits {
   static let tokenSeconds: Int64 = 300
   /// The most ancestors searched for the process that registered an application. Shells and runtimes add a few.
   public static let lineageMax = 64
+  /// The most processes of a command whose users are looked up. Workers share a user, and are near the top.
+  static let descendantsMax: Int = 64
   /// How long a user counts as an application's before that is verified again. systemd gives a `DynamicUser=` to other units later.
   static let userVerifiedFor: Duration = .seconds(5)
   /// After a search for a user's process has failed, that user is in debt for this multiple of the search's CPU time.

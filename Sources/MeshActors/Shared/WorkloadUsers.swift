@@ -8,7 +8,7 @@ public struct WorkloadUsers: Sendable, Hashable {
   public var isGranted = false
   /// The application's user, and the users named by `--allow-user`.
   public var own: Set<uid_t> = [geteuid()]
-  /// The other users that were found to own the application's listeners.
+  /// The other users that were found to own the application's listeners or processes.
   public var owners: Set<uid_t> = []
   /// Whether `--any-user` admits every user of the host.
   public var admitsAll = false

@@ -296,7 +296,7 @@ def test_without_a_node_only_what_policies_restrict_is_closed(lab):
     public = ("AuthorizationPolicy", "public", {"rules": [{"to": [{"operation": {"ports": ["8001"]}}]}]})
     confined = ("Sidecar", "closed", {"outboundTrafficPolicy": {"mode": "REGISTRY_ONLY"}, "egress": [{"hosts": ["*/*"]}]})
     with lab.applied(public, confined):
-        lab.n1.run("systemctl stop mesh-node")
+        lab.n1.run("nft flush ruleset; systemctl stop mesh-node")
         for _ in ("stopped", "as after a boot"):
             assert is_refused(outside_tries(f"{N1}:8000")) and "web" in shell(greeting(N1, 8001)).stdout
             assert is_refused(web_tries(lab, OUTSIDE)) and web_calls(lab, "localhost:8000")["name"] == "web"
@@ -304,6 +304,18 @@ def test_without_a_node_only_what_policies_restrict_is_closed(lab):
             lab.n1.run("nft flush ruleset; systemctl restart mesh-ports")
         lab.n1.run("systemctl start mesh-node")
     start_node(lab)
+
+
+def test_a_command_that_changes_its_user_reaches_its_own_restricted_port(lab):
+    def status(user):
+        return lab.n1.text(f"setpriv --reuid {user} curl -sm 30 -o /dev/null -w '%{{http_code}}' 127.0.0.1:7500")
+
+    lab.n1.register("master", "--port 7500 -- sh -c 'setpriv --reuid daemon sleep infinity & exec python3 /opt/app.py master 7500'")
+    lab.n1.await_service("master")
+    with lab.applied(("AuthorizationPolicy", "nobody", {"selector": {"matchLabels": {"app": "master"}}})):
+        eventually(lambda: status("daemon") == "200", "the worker's user counts as the application")
+        assert status("bin") == "403"
+    lab.n1.run("systemctl stop run-master")
 
 
 def test_names(lab):

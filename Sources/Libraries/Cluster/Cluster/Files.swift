@@ -176,3 +176,18 @@ public func readDirectory(_ directory: String) throws(FileError) -> [String] {
   }
   return names.sorted()
 }
+
+/// A process and those below it, nearest first, as far as /proc shows them.
+public func processTree(from root: pid_t, atMost processesMax: Int) -> [pid_t] {
+  var processes: [pid_t] = [root]
+  var index: Int = 0
+  while index < min(processes.count, processesMax) {
+    let tasks: String = "/proc/\(processes[index])/task"
+    for task in fileNames(in: tasks) where pid_t(task) != nil {
+      let children: [UInt8] = (try? readFile("\(tasks)/\(task)/children", bytesMax: 1 << 20)) ?? []
+      processes += String(decoding: children, as: UTF8.self).split(separator: " ").compactMap { pid_t($0) }
+    }
+    index += 1
+  }
+  return Array(processes.prefix(processesMax))
+}

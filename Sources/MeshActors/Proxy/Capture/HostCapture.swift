@@ -136,6 +136,11 @@ public actor HostCapture {
 
   /// Removes this process's rules. Without a successor, traffic bypasses the proxy where the base nftables table allows.
   public func stop() {
+    // Nothing would repair a flush of the last seconds.
+    if loaded != nil, (try? firewall?.hasBaseTable()) == false {
+      loaded = nil
+      reconcile()
+    }
     isStopped = true
     repairs?.cancel()
     firewall = nil

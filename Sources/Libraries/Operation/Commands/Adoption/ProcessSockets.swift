@@ -36,15 +36,7 @@ struct ProcessSockets {
 
   /// Where a process and its descendants accept TCP connections.
   static func listeners(below root: pid_t) -> Set<SocketAddress> {
-    var processes = [root]
-    var index = 0
-    while index < min(processes.count, descendantsMax) {
-      let tasks = "/proc/\(processes[index])/task"
-      let children = fileNames(in: tasks).filter { pid_t($0) != nil }.compactMap { HostFile.text("\(tasks)/\($0)/children") }
-      processes += children.flatMap { $0.split(whereSeparator: \.isWhitespace) }.compactMap { pid_t($0) }
-      index += 1
-    }
-    return listeners(of: processes.prefix(descendantsMax), inNetworkOf: "\(root)")
+    listeners(of: processTree(from: root, atMost: descendantsMax)[...], inNetworkOf: "\(root)")
   }
 
   /// Where the processes of the chosen control groups accept TCP connections in the host's network.

@@ -8,7 +8,7 @@ extension Command {
     "close-ports", .operate, scope: .node, summary: "close the ports that policies restrict, before the node runs",
     discussion: """
       Loads the packet rules that the installed node had when it last ran, so that restricted ports are closed even if the node
-      cannot start. It changes nothing if those rules are in force. The package runs it at boot, in mesh-ports.service.
+      cannot start. It changes nothing if those rules are in force. The package runs it at boot and after nftables.service.
       """,
     examples: ["sudo mesh-node node close-ports"], options: []
   ) { arguments in
