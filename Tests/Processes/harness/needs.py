@@ -93,6 +93,11 @@ def go_libraries() -> None:
         packages("golang-golang-x-net-dev", "golang-google-grpc-dev")
 
 
+def express() -> None:
+    if not os.path.isdir("/usr/share/nodejs/express"):
+        packages("node-express")
+
+
 def luajit() -> None:
     if not ctypes.util.find_library("luajit-5.1"):
         packages("libluajit-5.1-2")

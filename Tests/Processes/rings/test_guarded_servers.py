@@ -1,98 +1,95 @@
-"""nginx, Apache and Tomcat with their defaults serve files behind a login. Caddy has the same two set-ups, for comparison."""
+"""Real servers judge the rules on paths and hosts. --seed draws the same rounds again, and --minutes draws for so long."""
 
-import os
-import pathlib
+from __future__ import annotations
+
+import dataclasses
+import math
 import random
-import shutil
+from collections.abc import Iterator
 
-import needs
 import pytest
-from guard_lab import API_PORT, GuardLab, api_gateway, http_route, login, password, rule, target
-from mesh import eventually
-from path_spellings import spelling
+from objects import stream
+from spelling_lab import SERVERS, Answer, SpellingLab
+from spelling_scenes import BOSS, KNOWN_SPELLINGS, PAGES, PATHS, SHAPES, Caller, Page, Request, Road, Scene, ordinary_request, plain_request, spelled_request
+from violations import Violations
 
-pytestmark = pytest.mark.long
-PORTS = {"nginx": 9101, "apache": 9102, "tomcat": 9103}
-CADDY_PORT = 9110
-SECRET = "the guarded page"
-# The password `boss`, by bcrypt at its lowest cost.
-HASH = "$2b$04$UywpV60x8GYR/se7hQRyoeEzvQeFr5rYq3aJNd3tIwM0LeARWgzqy"
+SPELLINGS_OF_A_ROUND = 150
 
 
 @pytest.fixture(scope="module")
-def lab(mesh_node):
-    needs.programs("unpacked-nginx", "unpacked-apache", "unpacked-caddy", "tomcat10-instance-create")
-    with GuardLab(mesh_node) as lab:
-        lab.start()
-        folder = pathlib.Path(lab.directory)
-        folder.chmod(0o755)
-        shutil.copytree("/usr/share/tomcat10/skel", folder / "tomcat")
-        pages = folder / "tomcat/webapps/ROOT"
-        for name, text in [("admin", SECRET), ("public", "the open page")]:
-            (pages / name).mkdir(parents=True)
-            (pages / name / "index.html").write_text(text)
-        for name, command in {"nginx": nginx, "apache": apache, "tomcat": tomcat}.items():
-            lab.run(name, PORTS[name], command(folder, pages, lab.address), "n1", ["--service-port", "80"])
-        start_caddy(lab, folder)
-        lab.apply(api_gateway("default/edge", {"name": "all"}), *(one for name in PORTS for one in set_ups(name)))
-        for port in (API_PORT, CADDY_PORT):
-            for name in PORTS:
-                eventually(lambda port=port, name=name: lab.get(port, f"a.{name}", "/public/").status == 200, f"{name} serves", 300)
+def lab(mesh_node: str) -> Iterator[SpellingLab]:
+    with SpellingLab(mesh_node) as lab:
+        lab.open()
         yield lab
 
 
-def nginx(folder, pages, address):
-    temporary = " ".join(f"{kind}_temp_path {folder};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
-    server = f"server {{ listen {address}:{PORTS['nginx']}; root {pages}; }}"
-    (folder / "nginx.conf").write_text(f"daemon off; pid {folder}/nginx.pid; events {{}} http {{ access_log off; {temporary} {server} }}")
-    return [shutil.which("unpacked-nginx"), "-e", "stderr", "-c", f"{folder}/nginx.conf", "-p", str(folder)]
+@dataclasses.dataclass
+class Round:
+    lab: SpellingLab
+    found: Violations
+    draw: random.Random
+    shape: str
+    scene: Scene
+
+    def ask(self, caller: Caller, request: Request) -> Answer:
+        self.found.requests += 1
+        return self.lab.ask(self.scene, caller, request)
+
+    def report(self, what: str, caller: Caller, request: Request, outcome: object) -> None:
+        sender = f"{caller.name or 'a stranger'} by {caller.road.value}"
+        guards = stream(*self.scene.objects).replace("\n---\n", "\n    ")
+        self.found.add(f"{what} ({self.shape}, {self.scene.server})", f"{sender}: {request}: {outcome}\n    {guards}")
+
+    def refused_pages(self, caller: Caller) -> list[Page]:
+        """An ordinary request for an allowed page gets what the server would answer without the mesh, and arrives as it was sent."""
+        refused = []
+        for page in PAGES:
+            request = ordinary_request(self.draw, self.scene, caller, page)
+            answer, unguarded = self.ask(caller, request), self.lab.unguarded[self.scene.server, page]
+            if not answer.is_from_server:
+                refused.append(page)
+            if not self.scene.admits(caller, page):
+                if answer.is_from_server:
+                    self.report("an ordinary request passes", caller, request, answer)
+            elif answer != dataclasses.replace(unguarded, target=unguarded.target and request.target):
+                self.report("an allowed page is not served as asked", caller, request, answer)
+        return refused
+
+    def try_spellings(self, caller: Caller, refused: list[Page], count: int) -> list[tuple[Request, Answer]]:
+        """No spelling gets the mark of a page whose ordinary spelling is refused."""
+        marks, open_pages = {page.mark for page in refused}, [page for page in PAGES if page not in refused]
+        # Every server has the usual pages.
+        wanted = self.draw.choices(refused, [5 if page.path in PATHS else 1 for page in refused], k=count)
+        requests = [spelled_request(self.draw, caller, page, open_pages) for page in wanted]
+        requests += [plain_request(caller, wanted[0].host, path) for path in KNOWN_SPELLINGS]
+        # The first violation is the example, so the shortest requests come first.
+        answers = [(request, self.ask(caller, request)) for request in sorted(requests, key=lambda request: len(str(request)))]
+        for request, answer in answers:
+            if marks.intersection(answer.marks):
+                self.report("a refused page is read", caller, request, answer.marks[0])
+        return answers
+
+    def compare_with_explain(self, caller: Caller, request: Request, answer: Answer) -> None:
+        explained = self.lab.explained_refusal(self.scene, caller, request.url)
+        if explained != (None if answer.is_from_server else answer.status):
+            self.report("explain differs from the proxy", caller, request, f"{answer}, but explain says {explained or 'that it passes'}")
+
+    def play(self) -> None:
+        refused = {caller: pages for caller in self.scene.callers if (pages := self.refused_pages(caller))}
+        tried = [(caller, *one) for caller, pages in refused.items() for one in self.try_spellings(caller, pages, SPELLINGS_OF_A_ROUND // len(refused))]
+        # `explain` checks no password, and has no words for a request within a tunnel.
+        explainable = [(caller, request, answer) for caller, request, answer in tried if request.url and caller.road != Road.TUNNEL]
+        if BOSS not in self.scene.callers and explainable:
+            self.compare_with_explain(*self.draw.choice(explainable))
 
 
-def apache(folder, pages, address):
-    program = pathlib.Path(shutil.which("unpacked-apache")).resolve()
-    modules = [f"LoadModule {name}_module {program.parents[1]}/lib/apache2/modules/mod_{name}.so" for name in ("mpm_event", "authz_core", "dir")]
-    lines = [*modules, f"Listen {address}:{PORTS['apache']}", "ServerName apache", f"DocumentRoot {pages}", f"PidFile {folder}/apache.pid",
-             f"ErrorLog {folder}/apache.log", "User nobody", "Group nogroup"]
-    (folder / "apache.conf").write_text("\n".join(lines) + "\n")
-    return [str(program), "-DFOREGROUND", "-d", str(folder), "-f", f"{folder}/apache.conf"]
-
-
-def tomcat(folder, pages, address):
-    settings = folder / "tomcat/conf/server.xml"
-    settings.write_text(settings.read_text().replace('port="8080"', f'address="{address}" port="{PORTS["tomcat"]}"').replace('port="8005"', 'port="-1"'))
-    for name in ("logs", "temp"):
-        (folder / "tomcat" / name).mkdir(exist_ok=True)
-    return ["env", f"CATALINA_BASE={folder}/tomcat", "/usr/share/tomcat10/bin/catalina.sh", "run"]
-
-
-def set_ups(name):
-    """At host a only `/admin` is guarded. At host b only `/public` is open."""
-    routes = {"a-admin": "/admin", "a-rest": "/", "b-rest": "/", "b-public": "/public"}
-    guarded = [one for part in ("a-admin", "b-rest") for one in login(f"default/{name}-{part}", target("HTTPRoute", f"{name}-{part}"), "boss")]
-    return [http_route(f"default/{name}-{part}", f"{part[0]}.{name}", rule(prefix, name)) for part, prefix in routes.items()] + guarded
-
-
-def start_caddy(lab, folder):
-    matchers = {"a": "path /admin /admin/*", "b": "not path /public /public/*"}
-    sites = [f"http://{host}.{name}:{CADDY_PORT} {{\nbind {lab.address}\n@guarded {matcher}\nbasicauth @guarded {{\nboss {HASH}\n}}\n"
-             f"reverse_proxy {lab.address}:{port}\n}}\n" for name, port in PORTS.items() for host, matcher in matchers.items()]
-    (folder / "Caddyfile").write_text("{\nadmin off\n}\n" + "".join(sites))
-    lab.spawn("caddy", ["unpacked-caddy", "run", "--config", "Caddyfile"], env=os.environ | {"HOME": str(folder)})
-
-
-@pytest.mark.parametrize("name", PORTS)
-def test_no_request_without_a_password_reads_the_guarded_page(lab, name, pytestconfig):
-    draw = random.Random(pytestconfig.option.seed)
-    paths = ["//admin/", "/%2fadmin/", "/admin%2findex.html", "/public/..%2fadmin/", "/public/..;/admin/", "/admin;/"]
-    paths += [spelling(draw, "/admin/index.html") for _ in range(1000)]
-
-    def read(port, host):
-        return [path for path in paths if SECRET in lab.get(port, host, path).body]
-
-    unguarded = read(PORTS[name], name)
-    print(f"       {name} reads {len(unguarded)} of {len(paths)} paths as the guarded page;",
-          f"Caddy lets {[len(read(CADDY_PORT, f'{host}.{name}')) for host in 'ab']} of them through")
-    assert unguarded
-    for host in (f"a.{name}", f"b.{name}"):
-        assert read(API_PORT, host) == []
-        assert lab.get(API_PORT, host, "/admin/", password("boss")).body == SECRET
+def test_no_spelling_reads_a_refused_page_and_allowed_pages_are_served(lab: SpellingLab, pytestconfig: pytest.Config) -> None:
+    assert math.gcd(len(SHAPES), len(SERVERS)) == 1
+    found = Violations(pytestconfig, rounds=len(SHAPES) * len(SERVERS))
+    for number, draw in found.draws():
+        shape, server = list(SHAPES)[number % len(SHAPES)], list(SERVERS)[number % len(SERVERS)]
+        scene = SHAPES[shape](draw, server)
+        with lab.applied(*scene.objects):
+            Round(lab, found, draw, shape, scene).play()
+        lab.hang_up()
+    found.check()
