@@ -76,7 +76,8 @@ all-suites: libraries ## build all Swift suites, the simulator and the benchmark
 tools: export MESH_STRICT := 1
 tools: libraries ## install the Debian packages that the linters and the tests of make ci need (root)
 	@scripts/install/tools openssl ip nft promtool faketime zsh fish shellcheck ruff eslint curl debootstrap dig dnsmasq \
-	  dpkg-gencontrol glewlwyd h2load pgrep valgrind pebble knotd knsupdate
+	  dpkg-gencontrol glewlwyd h2load pgrep valgrind pebble knotd knsupdate node tomcat10-instance-create unpacked-nginx unpacked-apache
+	@[ -d /usr/share/nodejs/express ] || scripts/install/packages --no-password node-express
 	@scripts/build/has-nghttp2 || scripts/install/packages --no-password libnghttp2-dev
 	@ldconfig -p | grep -q libluajit-5.1 || scripts/install/packages --no-password libluajit-5.1-2
 	@for modules in pip grpc authlib; do scripts/install/find-python $$modules || exit 1; done

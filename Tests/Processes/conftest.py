@@ -19,8 +19,8 @@ HANG_MINUTES, LONG_HANG_MINUTES = 15, 90
 def pytest_addoption(parser):
     add = parser.getgroup("rings").addoption
     add("--mesh-node", metavar="PROGRAM", help="the mesh-node to test; BookinfoDemo lies beside it")
-    add("--minutes", type=float, help="chaos, explain_properties, guard_properties, twins: draw for so long, instead of a fixed list; without_quorum: the length of an outage")
-    add("--seed", type=int, default=1, help="chaos, explain_properties, guard_properties, twins: one seed draws the same again")
+    add("--minutes", type=float, help="chaos, explain_properties, guard_properties, guarded_servers, twins: draw for so long, instead of a fixed list; without_quorum: the length of an outage")
+    add("--seed", type=int, default=1, help="chaos, explain_properties, guard_properties, guarded_servers, twins: one seed draws the same again")
     add("--seeds", metavar="1-100,7", help="call_histories, power_cut, reach, twins, walk: these seeds instead of the fixed ones")
     add("--busy", type=int, default=0, help="call_histories: the number of busy loops beside them")
     add("--nodes", type=int, help="chaos: the size of the cluster")

@@ -129,7 +129,7 @@ class SpellingLab(Mesh):
             self.write(f"pages/{page.host}{unquote(page.path)}", page.mark)
         self.start()
         for name, command in SERVERS.items():
-            self.run(name, PORTS[name], command(folder, address, PORTS[name]), "n2", ["--service-port", "80"])
+            self.run(name, PORTS[name], command(folder, address, PORTS[name]), "n2", ["--service-port", "80", "--label", "pages=marked"])
         self.proxies = {name: self.run_caller(name, node) for name, node in WORKLOADS.items()}
         # No spelling of a host may lead a caller out of the mesh.
         self.apply(mesh_config({"outboundTrafficPolicy": {"mode": "REGISTRY_ONLY"}}), *GATEWAYS)

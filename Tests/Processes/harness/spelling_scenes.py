@@ -27,9 +27,11 @@ VALUES: dict[str, list[str]] = {
     "prefixes": ["/admin/*", "/admin*", "/admin/keys/*", "/Reports/*", "/users/*", "/public/*"],
     "suffixes": ["*.css", "*.pem", "*.pdf", "*/secret"],
     "templates": ["/users/{*}", "/users/{*}/secret", "/admin/{**}", "/{*}/users", "/{**}/root.pem", "/Reports/{*}", "/public/{**}"],
-    "hosts": [STAFF, STAFF, "staff.*", "*.corp.test", WWW, "www.*", "*.shop.test"],
+    "exact hosts": [STAFF, WWW],
+    "suffixes of hosts": ["*.corp.test", "*.shop.test"],
+    "hosts": [STAFF, "staff.*", "*.corp.test", WWW, "www.*", "*.shop.test"],
 }
-PREFIXES: list[str] = ["/admin", "/admin/keys", "/Reports", "/users/8"]
+PREFIXES: list[str] = ["/admin", "/admin/keys", "/users/8", "/public"]
 GATEWAYS: list[dict] = [gateway("default/door", "*"), api_gateway("default/edge", {"name": "all"})]
 
 
@@ -42,11 +44,11 @@ class Page:
     def mark(self) -> str:
         return f"[[{self.host}{self.path}]]"
 
-    def is_below(self, prefix: str) -> bool:
-        return self.path.startswith(f"{prefix}/")
+    def is_below(self, prefixes: Sequence[str]) -> bool:
+        return any(self.path.startswith(f"{prefix}/") for prefix in prefixes)
 
 
-PAGES: list[Page] = [Page(host, path) for host in HOSTS for path in PATHS + UNUSUAL_PATHS]
+PAGES: list[Page] = [Page(host, path) for host in HOSTS for path in PATHS] + [Page(WWW, path) for path in UNUSUAL_PATHS]
 
 
 class Road(enum.Enum):
@@ -108,7 +110,7 @@ def policies(action: str, *conditions: tuple[str, ...]) -> Callable[[random.Rand
 
         name, scope = {"Gateway": ("istio-system/guard", {"selector": AT_GATEWAY}),
                        "APIGateway": ("default/guard", {"targetRefs": [target("APIGateway", "edge")]}),
-                       "workload": ("default/guard", {"selector": {"matchLabels": {"app": server}}})}[place]
+                       "workload": ("default/guard", {"selector": {"matchLabels": {"pages": "marked"}}})}[place]
         objects = [made("AuthorizationPolicy", name, {**scope, "action": action, "rules": rules}), routes("default/inner", HOSTS, ["mesh"], to(server)),
                    any_host(server) if place == "APIGateway" else routes("default/all", ["*"], ["door"], to(server))]
         return Scene(server, objects, callers, admits, API_PORT if place == "APIGateway" else ISTIO_PORT,
@@ -117,60 +119,68 @@ def policies(action: str, *conditions: tuple[str, ...]) -> Callable[[random.Rand
     return scene
 
 
-def any_host(server: str, name: str = "default/all", prefix: str = "/") -> dict:
-    route = http_route(name, "", rule(prefix, server))
+def any_host(server: str, name: str = "default/all", prefixes: Sequence[str] = ("/",)) -> dict:
+    route = http_route(name, "", *(rule(prefix, server) for prefix in prefixes))
     del route["spec"]["hostnames"]
     return route
 
 
-def two_routes(draw: random.Random, server: str, host: str, prefix: str) -> tuple[list[dict], dict, dict, int]:
+def drawn_prefixes(draw: random.Random) -> list[str]:
+    return [draw.choice(PREFIXES), "/Reports"]
+
+
+def two_routes(draw: random.Random, server: str, host: str, prefixes: Sequence[str]) -> tuple[list[dict], dict, dict, int]:
     """A route for a part, and one for all the rest. Returns the objects, the targets of the two, and the gateway's port."""
     if draw.random() < 0.5:
-        part = any_host(server, "default/part", prefix) if host == "*" else http_route("default/part", host, rule(prefix, server))
+        part = any_host(server, "default/part", prefixes)
+        part["spec"] |= {} if host == "*" else {"hostnames": [host]}
         return [part, any_host(server)], target("HTTPRoute", "part"), target("HTTPRoute", "all"), API_PORT
-    objects = [routes("default/part", [host], ["door"], under(prefix, to(server))), routes("default/all", ["*"], ["door"], to(server))]
-    return objects, target("VirtualService", "part"), target("VirtualService", "all"), ISTIO_PORT
+    part = routes("default/part", [host], ["door"], *(under(prefix, to(server)) for prefix in prefixes))
+    return [part, routes("default/all", ["*"], ["door"], to(server))], target("VirtualService", "part"), target("VirtualService", "all"), ISTIO_PORT
 
 
-def login_for_a_path(draw: random.Random, server: str) -> Scene:
-    objects, part, _, port = two_routes(draw, server, "*", prefix := draw.choice(PREFIXES))
+def login_for_some_paths(draw: random.Random, server: str) -> Scene:
+    objects, part, _, port = two_routes(draw, server, "*", prefixes := drawn_prefixes(draw))
     return Scene(server, objects + login("default/guard", part, "boss"), [STRANGER, BOSS],
-                 lambda caller, page: caller == BOSS or not page.is_below(prefix), port)
+                 lambda caller, page: caller == BOSS or not page.is_below(prefixes), port)
 
 
 def login_for_a_host(draw: random.Random, server: str) -> Scene:
-    objects, part, _, port = two_routes(draw, server, draw.choice([STAFF, "*.corp.test"]), "/")
+    objects, part, _, port = two_routes(draw, server, draw.choice([STAFF, "*.corp.test"]), ["/"])
     return Scene(server, objects + login("default/guard", part, "boss"), [STRANGER, BOSS], lambda caller, page: caller == BOSS or page.host != STAFF, port)
 
 
-def login_for_all_but_a_path(draw: random.Random, server: str) -> Scene:
-    objects, part, rest, port = two_routes(draw, server, "*", prefix := draw.choice(["/public", "/public", *PREFIXES]))
+def login_for_all_but_some_paths(draw: random.Random, server: str) -> Scene:
+    objects, part, rest, port = two_routes(draw, server, "*", prefixes := drawn_prefixes(draw))
     objects += [*login("default/guard", rest, "boss"), made("SecurityPolicy", "default/open", {"targetRefs": [part]})]
-    return Scene(server, objects, [STRANGER, BOSS], lambda caller, page: caller == BOSS or page.is_below(prefix), port)
+    return Scene(server, objects, [STRANGER, BOSS], lambda caller, page: caller == BOSS or page.is_below(prefixes), port)
 
 
-def refusing_route(draw: random.Random, server: str) -> Scene:
-    prefix = draw.choice(PREFIXES)
-    objects = [routes(f"default/{name}", hosts, [name], under(f"{prefix}/", REFUSAL), to(server)) for name, hosts in [("door", ["*"]), ("mesh", HOSTS)]]
-    return Scene(server, objects, [STRANGER, Caller(Road.PROXY, draw.choice(list(WORKLOADS)))], lambda _, page: not page.is_below(prefix))
+def refusing_routes(draw: random.Random, server: str) -> Scene:
+    prefixes = drawn_prefixes(draw)
+    rules = [*(under(f"{prefix}/", REFUSAL) for prefix in prefixes), to(server)]
+    objects = [routes("default/all", ["*"], ["door"], *rules), routes("default/inner", HOSTS, ["mesh"], *rules)]
+    return Scene(server, objects, [STRANGER, Caller(Road.PROXY, draw.choice(list(WORKLOADS)))], lambda _, page: not page.is_below(prefixes))
 
 
-def route_for_one_path(draw: random.Random, server: str) -> Scene:
-    prefix = draw.choice(["/public", "/public", *PREFIXES])
-    route, port = draw.choice([(any_host(server, prefix=prefix), API_PORT), (routes("default/all", ["*"], ["door"], under(f"{prefix}/", to(server))), ISTIO_PORT)])
-    return Scene(server, [route], [STRANGER], lambda _, page: page.is_below(prefix), port)
+def routes_for_some_paths(draw: random.Random, server: str) -> Scene:
+    prefixes = drawn_prefixes(draw)
+    route, port = draw.choice([(any_host(server, prefixes=prefixes), API_PORT),
+                               (routes("default/all", ["*"], ["door"], *(under(f"{prefix}/", to(server)) for prefix in prefixes)), ISTIO_PORT)])
+    return Scene(server, [route], [STRANGER], lambda _, page: page.is_below(prefixes), port)
 
 
-# Their number has no common divisor with that of the servers, so every shape meets every server.
 SHAPES: dict[str, Callable[[random.Random, str], Scene]] = {
     **{f"{action} of {form}": policies(action, ("paths", form, usual)) for action, form, usual in [
         ("DENY", "exact paths", "/admin/users"), ("DENY", "prefixes", "/admin/*"), ("DENY", "suffixes", "*.pem"), ("DENY", "templates", "/users/{*}/secret"),
         ("ALLOW", "prefixes", "/public/*"), ("ALLOW", "suffixes", "*.css"), ("ALLOW", "templates", "/users/{*}")]},
-    **{f"{action} of notPaths": lambda draw, server, action=action: policies(action, ("notPaths", draw.choice(list(VALUES)[:-1])))(draw, server)
+    **{f"{action} of notPaths": lambda draw, server, action=action: policies(action, ("notPaths", draw.choice(["exact paths", "prefixes", "suffixes", "templates"])))(draw, server)
        for action in ("DENY", "ALLOW")},
-    **{f"{action} of {field}": policies(action, (field, "hosts")) for action in ("DENY", "ALLOW") for field in ("hosts", "notHosts")},
+    **{f"{action} of {field}": policies(action, (field, form)) for action, field, form in [
+        ("DENY", "hosts", "exact hosts"), ("DENY", "notHosts", "hosts"), ("ALLOW", "hosts", "hosts"), ("ALLOW", "notHosts", "suffixes of hosts")]},
     "DENY of a host's prefixes but some": policies("DENY", ("hosts", "hosts"), ("paths", "prefixes"), ("notPaths", "suffixes")),
-    **{shape.__name__.replace("_", " "): shape for shape in (login_for_a_path, login_for_a_host, login_for_all_but_a_path, refusing_route, route_for_one_path)},
+    **{shape.__name__.replace("_", " "): shape
+       for shape in (login_for_some_paths, login_for_a_host, login_for_all_but_some_paths, refusing_routes, routes_for_some_paths)},
 }
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import dataclasses
-import math
 import random
 from collections.abc import Iterator
 
@@ -13,7 +12,7 @@ from spelling_lab import SERVERS, Answer, SpellingLab
 from spelling_scenes import BOSS, KNOWN_SPELLINGS, PAGES, PATHS, SHAPES, Caller, Page, Request, Road, Scene, ordinary_request, plain_request, spelled_request
 from violations import Violations
 
-SPELLINGS_OF_A_ROUND = 150
+SPELLINGS_FOR_A_SERVER: int = 50
 
 
 @pytest.fixture(scope="module")
@@ -24,7 +23,9 @@ def lab(mesh_node: str) -> Iterator[SpellingLab]:
 
 
 @dataclasses.dataclass
-class Round:
+class Visit:
+    """The calls of one round to one server."""
+
     lab: SpellingLab
     found: Violations
     draw: random.Random
@@ -76,7 +77,7 @@ class Round:
 
     def play(self) -> None:
         refused = {caller: pages for caller in self.scene.callers if (pages := self.refused_pages(caller))}
-        tried = [(caller, *one) for caller, pages in refused.items() for one in self.try_spellings(caller, pages, SPELLINGS_OF_A_ROUND // len(refused))]
+        tried = [(caller, *one) for caller, pages in refused.items() for one in self.try_spellings(caller, pages, SPELLINGS_FOR_A_SERVER // len(refused))]
         # `explain` checks no password, and has no words for a request within a tunnel.
         explainable = [(caller, request, answer) for caller, request, answer in tried if request.url and caller.road != Road.TUNNEL]
         if BOSS not in self.scene.callers and explainable:
@@ -84,12 +85,16 @@ class Round:
 
 
 def test_no_spelling_reads_a_refused_page_and_allowed_pages_are_served(lab: SpellingLab, pytestconfig: pytest.Config) -> None:
-    assert math.gcd(len(SHAPES), len(SERVERS)) == 1
-    found = Violations(pytestconfig, rounds=len(SHAPES) * len(SERVERS))
+    found = Violations(pytestconfig, rounds=len(SHAPES))
     for number, draw in found.draws():
-        shape, server = list(SHAPES)[number % len(SHAPES)], list(SERVERS)[number % len(SERVERS)]
-        scene = SHAPES[shape](draw, server)
-        with lab.applied(*scene.objects):
-            Round(lab, found, draw, shape, scene).play()
+        shape, seed = list(SHAPES)[number % len(SHAPES)], draw.random()
+        applied: list[dict] = []
+        # A change of a policy is checked against all recorded calls, which takes long. So only the routes differ between the servers.
+        for server in SERVERS:
+            scene = SHAPES[shape](random.Random(seed), server)
+            lab.apply(*(one for one in scene.objects if one not in applied))
+            applied = scene.objects
+            Visit(lab, found, random.Random(f"{seed} {server}"), shape, scene).play()
+        lab.delete(*applied)
         lab.hang_up()
     found.check()
