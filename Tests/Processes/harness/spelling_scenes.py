@@ -31,6 +31,7 @@ VALUES: dict[str, list[str]] = {
     "suffixes of hosts": ["*.corp.test", "*.shop.test"],
     "hosts": [STAFF, "staff.*", "*.corp.test", WWW, "www.*", "*.shop.test"],
 }
+FORMS_OF_PATHS: list[str] = ["exact paths", "prefixes", "suffixes", "templates"]
 PREFIXES: list[str] = ["/admin", "/admin/keys", "/users/8", "/public"]
 GATEWAYS: list[dict] = [gateway("default/door", "*"), api_gateway("default/edge", {"name": "all"})]
 
@@ -174,7 +175,7 @@ SHAPES: dict[str, Callable[[random.Random, str], Scene]] = {
     **{f"{action} of {form}": policies(action, ("paths", form, usual)) for action, form, usual in [
         ("DENY", "exact paths", "/admin/users"), ("DENY", "prefixes", "/admin/*"), ("DENY", "suffixes", "*.pem"), ("DENY", "templates", "/users/{*}/secret"),
         ("ALLOW", "prefixes", "/public/*"), ("ALLOW", "suffixes", "*.css"), ("ALLOW", "templates", "/users/{*}")]},
-    **{f"{action} of notPaths": lambda draw, server, action=action: policies(action, ("notPaths", draw.choice(["exact paths", "prefixes", "suffixes", "templates"])))(draw, server)
+    **{f"{action} of notPaths": lambda draw, server, action=action: policies(action, ("notPaths", draw.choice(FORMS_OF_PATHS)))(draw, server)
        for action in ("DENY", "ALLOW")},
     **{f"{action} of {field}": policies(action, (field, form)) for action, field, form in [
         ("DENY", "hosts", "exact hosts"), ("DENY", "notHosts", "hosts"), ("ALLOW", "hosts", "hosts"), ("ALLOW", "notHosts", "suffixes of hosts")]},
