@@ -28,7 +28,7 @@ enum OfferedNames {
     Code.internalGateway, Code.ineffectiveSelector, Code.ineffectivePolicy, Code.negativeCondition, Code.subsetSelectsNothing,
     Code.unknownRuleHost, Code.unrestrictedKeyFetch, Code.conflictingEntryProtocol, Code.notEnforced, Code.skipped,
     Code.foreignHost, Code.conflict, Code.reachablePort, Code.sharedAccount, Code.irreversible, Code.unenforcedGuard,
-    Code.droppedGuard, Code.sharedGatewayPort, Code.foreignAlias, Code.unjudgedProtocol, Code.neverMatches, Code.evadablePath,
+    Code.droppedGuard, Code.sharedGatewayPort, Code.foreignAlias, Code.unjudgedProtocol, Code.neverMatches,
     Code.countedWithQuery, Code.authorizerCycle, Code.differentProxy, Code.uninjectedNamespace, Code.hostAccess,
     Code.beyondTeam, Code.login, Code.widenedAccess, Code.gatewayPort, Code.openToOtherSites, Code.exportWithoutService,
     Code.routeOfExport, Code.selector, Code.stoppedService,

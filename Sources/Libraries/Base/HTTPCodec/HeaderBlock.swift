@@ -198,6 +198,19 @@ public struct HeaderBlock: Sendable {
         known: line.known, hash: line.hash))
   }
 
+  /// Appends all fields of a prepared block, in one copy.
+  public mutating func add(contentsOf other: HeaderBlock) {
+    let offset = UInt32(truncatingIfNeeded: bytes.count)
+    bytes.append(other.bytes.span)
+    for var field in other.fields {
+      field.lineStart &+= offset
+      field.lineEnd &+= offset
+      field.valueStart &+= offset
+      field.valueEnd &+= offset
+      append(field)
+    }
+  }
+
   /// Replaces all values of a header with a pre-serialised one.
   public mutating func set(_ line: HeaderLine) {
     remove(line.known)

@@ -41,11 +41,26 @@ public struct PathVariants: Sendable {
     var previous: UInt8 = 0
     for index in path.indices {
       let byte = path[index]
-      if !ByteClass.has(byte, ByteClass.pathAsIs) || byte == ASCII.semicolon { return false }
-      if previous == ASCII.slash, byte == ASCII.dot || byte == ASCII.slash { return false }
+      guard ByteClass.has(byte, ByteClass.pathAsIs) || staysEscaped(path, at: index), byte != ASCII.semicolon else {
+        return false
+      }
+      if previous == ASCII.slash, byte == ASCII.slash || (byte == ASCII.dot && isDotSegment(path, at: index)) { return false }
       previous = byte
     }
     return true
+  }
+
+  /// Whether an escape begins here that no step changes, such as `%20`.
+  @inline(never) private static func staysEscaped(_ path: Span<UInt8>, at index: Int) -> Bool {
+    guard let byte = PercentEscape.byte(in: path, at: index), path[index + 1] < ASCII.lowerA, path[index + 2] < ASCII.lowerA
+    else { return false }
+    return !ByteClass.has(byte, ByteClass.pathAsIs) && byte != ASCII.percent && byte != ASCII.backslash
+  }
+
+  /// Whether the segment that begins with this dot is `.` or `..`.
+  @inline(never) private static func isDotSegment(_ path: Span<UInt8>, at index: Int) -> Bool {
+    let end = index + 1 < path.count && path[index + 1] == ASCII.dot ? index + 2 : index + 1
+    return end == path.count || path[end] == ASCII.slash
   }
 
   private static func steps(from path: [UInt8]) -> [[UInt8]] {

@@ -61,8 +61,6 @@ public struct GatewayListener: Sendable {
   public var settings: [ListenerSetting] = []
   /// The compression and response overrides; nil if no BackendTrafficPolicy applies to this listener.
   public var responses: ResponsePolicyTable?
-  /// The hosts published with `expose`, on which clients' forwarded headers are never trusted; nil if there are none.
-  public var exposedHosts: HostSet?
   /// Whether the port is declared GRPC-WEB, so that gRPC-Web is translated to gRPC for all destinations.
   public var translatesGRPCWeb = false
   /// The access policies that apply to all routes, whichever Gateway they belong to.

@@ -90,10 +90,15 @@ public final class HostRoutes: Sendable {
   public let index: RouteIndex?
   /// Whether some route has its own access control, so that a request is authorized once its route is final.
   public let isGuarded: Bool
+  public let spellings: RouteSpellings?
+  /// Whether some route tests the authority, which a client can spell with any port.
+  public let testsAuthority: Bool
 
   public init(_ routes: [Route], isGuarded: Bool = false) {
     self.routes = routes
     self.isGuarded = isGuarded || routes.contains(where: \.isGuard)
     index = RouteIndex(routes)
+    spellings = RouteSpellings(routes)
+    testsAuthority = routes.contains { $0.matches.contains { $0.authority != nil } }
   }
 }

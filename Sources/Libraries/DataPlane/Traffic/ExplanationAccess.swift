@@ -206,6 +206,9 @@ extension Explanation.Access {
       name(decision.rule)
     } else {
       refuse(by: decision.rule, decision.rule?.words ?? "no rule of its ALLOW policies matches")
+      if let reading = authorizer.refusedReading(call.facts, call.request) {
+        reason += ", since the application may read the path as \(reading.path?.decoded ?? "any other")"
+      }
       if decision.rule == nil { nearest = authorizer.nearestRules(call.facts, call.request).map { .init($0) } }
     }
   }

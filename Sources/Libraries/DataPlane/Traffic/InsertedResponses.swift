@@ -15,13 +15,19 @@ extension [InsertedResponse] {
   }
 
   private func refusesVariant(of head: RequestHead, _ context: RequestContext) -> Bool {
-    if head.withBytes({ PathVariants.isPlain($0.extracting(head.path)) }) { return false }
-    let variants = PathVariants(of: head.headers.copy(head.path))
-    let refusals = filter { $0.status >= 400 }
-    var read = head
-    if !refusals.isEmpty && !variants.isComplete { return true }
-    return variants.paths.contains { path in
-      read.setTarget(path) && read.withBytes { [read] bytes in refusals.contains { $0.match.holds(read, context, bytes) } }
+    func refuses(_ path: Span<UInt8>, _ bytes: Span<UInt8>) -> Bool {
+      for index in indices where self[index].status >= 400 && self[index].match.path?.matchesLeniently(path) == true {
+        if self[index].match.failure(head, context, bytes, looksAtPath: false) == nil { return true }
+      }
+      return false
+    }
+    return head.withBytes { bytes in
+      if refuses(bytes.extracting(head.path), bytes) { return true }
+      for reading in PathReading.others(of: head) {
+        guard let path = reading.path else { return contains { $0.status >= 400 } }
+        if refuses(path.span, bytes) { return true }
+      }
+      return false
     }
   }
 }

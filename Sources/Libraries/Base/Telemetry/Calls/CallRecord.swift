@@ -174,7 +174,7 @@ public struct CallRecord: Sendable {
     while true {
       var end = start
       while end < path.count, path[end] != ASCII.slash { end += 1 }
-      if depth == TelemetryLimits.callSegmentsMax { return (node, true) }
+      if depth == TelemetryLimits.callSegmentsMax || !PathSegment.isSingle(path.extracting(start..<end)) { return (node, true) }
       depth += 1
       let segment = PathSegment(path, start..<end)
       let isValue = segment.isValue && isFolding

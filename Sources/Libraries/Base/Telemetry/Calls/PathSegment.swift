@@ -12,6 +12,18 @@ struct PathSegment {
     kept = isValue ? Self.ending(of: range, in: bytes) : range
   }
 
+  /// False if a server may read the text as several segments or as none, as with `a%2Fb` and `;x`. A policy's `{*}` does not
+  /// admit it then.
+  static func isSingle(_ segment: Span<UInt8>) -> Bool {
+    for index in segment.indices {
+      let escaped: UInt8? = PercentEscape.byte(in: segment, at: index)
+      let byte: UInt8 = escaped ?? segment[index]
+      if byte == ASCII.slash || byte == ASCII.backslash || escaped == ASCII.percent { return false }
+      if index == 0, byte == ASCII.semicolon { return false }
+    }
+    return true
+  }
+
   private static func isValue(_ segment: Span<UInt8>) -> Bool {
     if segment.count > TelemetryLimits.callSegmentBytesMax { return true }
     var digits = 0

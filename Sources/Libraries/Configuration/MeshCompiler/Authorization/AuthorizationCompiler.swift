@@ -56,7 +56,7 @@ struct AuthorizationCompiler {
   func compile(_ policies: [Policy], atServices services: [[Policy]] = [], for traffic: Traffic) -> AuthorizationPolicies {
     func rules(_ action: AuthorizationPolicy.Action, _ policies: [Policy]) -> AuthorizationRules? {
       let some = policies.filter { $0.spec.action == action && !$0.isDryRun }
-      return some.isEmpty ? nil : AuthorizationRules(some.flatMap { self.rules(of: $0, traffic) })
+      return some.isEmpty ? nil : AuthorizationRules(some.flatMap { self.rules(of: $0, traffic) }, admits: action == .allow)
     }
     var seen: Set<ObjectKey> = []
     let all = services.isEmpty ? policies : (services.joined() + policies).filter { seen.insert($0.key).inserted }
@@ -85,7 +85,7 @@ struct AuthorizationCompiler {
     }
     return DryRunPolicy(
       namespace: policy.key.namespace, name: policy.key.name, action: action,
-      rules: AuthorizationRules(rules(of: policy, traffic)))
+      rules: AuthorizationRules(rules(of: policy, traffic), admits: action == .allow))
   }
 
   private func external(_ policies: [Policy], _ traffic: Traffic) -> [ExternalAuthorization] {
@@ -131,6 +131,7 @@ struct AuthorizationCompiler {
       if policy.spec.action == .allow && !canEvaluateAll { return nil }
       let kept: ([RuleTests.Test]) -> [AttributeTest] = { tests in
         tests.filter(canEvaluate).compactMap { if case .test(let test) = $0 { test } else { nil } }
+          .map { $0.widened(inRuleThatAllows: policy.spec.action == .allow) }
       }
       return AuthorizationRule(
         sources: sources.map(kept), operations: operations.map(kept), conditions: kept(conditions),

@@ -13,12 +13,8 @@ struct ExposedListeners {
     for index in listeners.indices where !listeners[index].table.ports.isEmpty {
       for route in orphans { close(route, at: &listeners[index]) }
       let gateways = listeners[index].keys.compactMap { objects[$0]?.stored.object }
-      let exposedGateways = gateways.filter(Exposure.hasWritten)
-      if exposedGateways.isEmpty { continue }
-      let otherGateways = gateways.filter { !Exposure.hasWritten($0) }
-      let exposed = otherGateways.isEmpty ? ["*"] : exposedGateways.flatMap(Exposure.hosts)
-      listeners[index].exposedHosts = HostSet(exposed, except: otherGateways.flatMap(Exposure.hosts))
-      if listeners[index].role.isHTTPS { bindLists(of: exposedGateways[0].key, in: &listeners[index].access.requests) }
+      guard listeners[index].role.isHTTPS, let exposed = gateways.first(where: Exposure.hasWritten) else { continue }
+      bindLists(of: exposed.key, in: &listeners[index].access.requests)
     }
   }
 

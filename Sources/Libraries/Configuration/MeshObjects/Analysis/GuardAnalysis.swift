@@ -29,8 +29,7 @@ enum GuardAnalysis {
   static let analyzers: [Analyzer] = [
     Analyzer(
       "guards.Coverage", "access controls that select nothing, or cannot check the traffic that they select", .everything,
-      coverage),
-    Analyzer("guards.PathSpellings", "rules on paths that another spelling evades", .everything, spellings),
+      coverage)
   ]
 
   @Sendable private static func coverage(_ input: AnalysisInput, _ report: inout AnalysisReport) {
@@ -74,14 +73,5 @@ enum GuardAnalysis {
     }
     settings.workloads = input.guardFacts != nil || input.hasWorkloads ? workloads : nil
     return settings
-  }
-
-  @Sendable private static func spellings(_ input: AnalysisInput, _ report: inout AnalysisReport) {
-    let written: String = input.meshConfig["pathNormalization"]["normalization"].text ?? ""
-    let mode = PathNormalizationMode(rawValue: written) ?? .byDefault
-    for resource in input.all("AuthorizationPolicy") {
-      guard let evasion = resource.object.flatMap({ PathEvasion($0, under: mode) }) else { continue }
-      report.add(Code.evadablePath, resource, at: evasion.path, "\(evasion.reason); \(evasion.remedy)")
-    }
   }
 }

@@ -84,7 +84,6 @@ extension Finding {
     static let unjudgedProtocol: String = "MESH0014"
     /// A value in a policy matches no call.
     static let neverMatches: String = "MESH0015"
-    static let evadablePath: String = "MESH0016"
     /// A rate limit is keyed on the path including its query string.
     static let countedWithQuery: String = "MESH0017"
     static let authorizerCycle: String = "MESH0020"
@@ -121,7 +120,7 @@ extension Finding {
         conflictingTelemetrySelectors, severalTelemetriesWithoutSelector, invalidGatewayCredential, subsetSelectsNothing:
         .error
       case countedWithQuery, namespaceNotInjected, portNameConvention, injectionByDefault, externalControlPlaneAddress,
-        deprecatedAnnotation, evadablePath:
+        deprecatedAnnotation:
         .info
       default: .warning
       }

@@ -58,8 +58,11 @@ package enum PolicyRules {
     }
     for (index, operation) in rule.to.enumerated() where policy.action != .audit {
       let place = (path / "to")[index] / "operation"
-      checkPorts(of: operation.hosts.any, guards: policy.action != .allow, at: place / "hosts", into: &report)
-      checkPorts(of: operation.hosts.none, guards: policy.action == .allow, at: place / "notHosts", into: &report)
+      if policy.action == .allow {
+        checkPorts(of: operation.hosts.any, at: place / "hosts", into: &report)
+      } else {
+        checkPorts(of: operation.hosts.none, at: place / "notHosts", into: &report)
+      }
     }
     let hasHTTP =
       rule.from.contains { !$0.requestPrincipals.isEmpty }
@@ -73,15 +76,11 @@ package enum PolicyRules {
     }
   }
 
-  /// Warns about a host that is listed without a port. Routes ignore the port in a request's host, but policies compare it.
-  ///
-  /// - Parameter guards: true if matching the list restricts a request, so that a client could evade the rule by adding a port.
-  private static func checkPorts(of hosts: [String], guards: Bool, at path: FieldPath, into report: inout Report) {
+  /// Warns about a host that is admitted without a port. Routes ignore the port in a request's host, but such a value compares it.
+  private static func checkPorts(of hosts: [String], at path: FieldPath, into report: inout Report) {
     let all = Set(hosts.map { $0.lowercased() })
     if all.contains("*") || all.contains("*:*") { return }
-    // Listing the usual ports is enough to allow clients, but not to deny them: a client can put any port in the host.
-    let hostsWithPort = Set(
-      all.filter { !guards || $0.hasSuffix(":*") }.compactMap { host in host.lastIndex(of: ":").map { host[..<$0] } })
+    let hostsWithPort = Set(all.compactMap { host in host.lastIndex(of: ":").map { host[..<$0] } })
     let bare = hosts.firstIndex { host in
       let host = host.lowercased()
       // An IPv6 address in brackets has colons, but no port.
@@ -94,8 +93,7 @@ package enum PolicyRules {
     report.warning(
       path[bare],
       "routes for \(host) also serve '\(host):PORT', but this rule does not match it: "
-        + (guards
-          ? "a client evades the rule by writing a port" : "a client that writes a port is treated like one for another host"),
+        + "a client that writes a port is treated like one for another host",
       hint: "add '\(host):*' to the list")
   }
 

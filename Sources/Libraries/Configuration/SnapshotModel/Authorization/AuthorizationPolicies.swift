@@ -81,15 +81,20 @@ public final class AuthorizationRules: Sendable, Hashable {
   /// Finds the few rules that can match a call among many.
   public let index: AuthorizationRuleIndex?
   let looksAtHeaders: Bool
+  public let looksAtPaths: Bool
   let strangers: StrangerMatch
 
-  public init(_ rules: [AuthorizationRule]) {
+  /// - Parameter admits: whether a match allows the call, so that the index can take the paths as they are written.
+  public init(_ rules: [AuthorizationRule], admits: Bool = false) {
     self.rules = rules
     origins = rules.map(\.origin)
-    index = AuthorizationRuleIndex(rules)
+    index = AuthorizationRuleIndex(rules, admits: admits)
     strangers = StrangerMatch(rules)
     looksAtHeaders = rules.contains { rule in
       (rule.operations.flatMap(\.self) + rule.conditions).contains { if case .header = $0.attribute { true } else { false } }
+    }
+    looksAtPaths = rules.contains { rule in
+      (rule.operations.flatMap(\.self) + rule.conditions).contains { $0.attribute == .path || $0.attribute == .target }
     }
   }
 

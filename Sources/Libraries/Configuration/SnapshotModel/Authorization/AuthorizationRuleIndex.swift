@@ -1,3 +1,5 @@
+import Primitives
+
 /// Indexes rules by the most commonly matched attributes, so that the cost of a call does not grow with the number of rules
 /// that cannot match it.
 ///
@@ -10,12 +12,14 @@ public final class AuthorizationRuleIndex: Sendable {
   private let methods: RuleTrie
   /// For each rule, whether being selected by the index already proves that it matches.
   private let isConclusive: [Bool]
+  /// Whether `paths` ignores letter case and a final slash, as the values that keep requests out do.
+  private let isLenient: Bool
 
   /// The size limit of an index's bit sets, at one bit per rule and value. It fits 10,000 rules with five values each.
   private static let setBytesMax = 64 << 20
 
   /// Fails if the rules have no indexable values, or too many. Every rule is then evaluated in turn.
-  init?(_ rules: [AuthorizationRule]) {
+  init?(_ rules: [AuthorizationRule], admits: Bool = false) {
     let attributes: [CallAttribute] = [.principal, .namespace, .path, .method]
     // Count distinct values only, because equal values share a bit set.
     let values = attributes.reduce(0) { sum, attribute in
@@ -24,15 +28,16 @@ public final class AuthorizationRuleIndex: Sendable {
     if rules.isEmpty || values * (rules.count / 8) > Self.setBytesMax { return nil }
     principals = Self.trie(rules, .principal)
     namespaces = Self.trie(rules, .namespace)
-    paths = Self.trie(rules, .path)
+    isLenient = !admits
+    paths = Self.trie(rules, .path, isLenient: !admits)
     methods = Self.trie(rules, .method)
-    isConclusive = rules.map(\.isFullyIndexed)
+    isConclusive = rules.map { admits && $0.isFullyIndexed }
     if principals.isEmpty && namespaces.isEmpty && paths.isEmpty && methods.isEmpty { return nil }
   }
 
   /// Builds the trie of one attribute. A rule that accepts any value is always selected, even if a call lacks the attribute.
   /// A rule with a value that cannot be indexed, such as a suffix, is selected whenever the call has the attribute.
-  private static func trie(_ rules: [AuthorizationRule], _ attribute: CallAttribute) -> RuleTrie {
+  private static func trie(_ rules: [AuthorizationRule], _ attribute: CallAttribute, isLenient: Bool = false) -> RuleTrie {
     var entries: [RuleTrie.Entry] = []
     var always: [Int] = []
     var missing: [Int] = []
@@ -49,7 +54,7 @@ public final class AuthorizationRuleIndex: Sendable {
         entries += starts.map { RuleTrie.Entry(text: $0.text, isPrefix: $0.isPrefix, rule: number) }
       }
     }
-    return RuleTrie(entries, always: always, missing: missing, ruleCount: rules.count)
+    return RuleTrie(isLenient ? entries.map(\.lenient) : entries, always: always, missing: missing, ruleCount: rules.count)
   }
 
   /// The candidate rules for one call: one set from each trie. Initially, those for a call with none of the attributes.
@@ -68,7 +73,7 @@ public final class AuthorizationRuleIndex: Sendable {
   }
 
   public func select(path: Span<UInt8>, method: Span<UInt8>, in selection: inout Selection) {
-    selection.paths = paths.set(for: path)
+    selection.paths = isLenient ? paths.set(forLenient: path) : paths.set(for: path)
     // If no rule can match the path, the method cannot change the result.
     if !paths.extent(ofSet: selection.paths).isEmpty { selection.methods = methods.set(for: method) }
   }

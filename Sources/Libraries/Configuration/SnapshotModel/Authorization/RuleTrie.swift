@@ -1,3 +1,5 @@
+import Primitives
+
 /// Finds the rules whose values can match a text, in one pass over it: a radix tree of exact values and prefixes.
 ///
 /// Each node knows all rules that match any text reaching it, so the deepest node has the answer.
@@ -30,6 +32,12 @@ struct RuleTrie: Sendable {
     var text: [UInt8]
     var isPrefix: Bool
     var rule: Int
+
+    /// The entry for `set(forLenient:)`: in lower case, and with a final slash if it is exact.
+    var lenient: Entry {
+      let end: [UInt8] = isPrefix || text.last == ASCII.slash ? [] : [ASCII.slash]
+      return Entry(text: text.map(ASCII.lowercased) + end, isPrefix: isPrefix, rule: rule)
+    }
   }
 
   /// - Parameters:
@@ -120,6 +128,31 @@ struct RuleTrie: Sendable {
     guard text.count - position >= edge.count else { return false }
     for index in edge.indices where edge[index] != text[position + index] { return false }
     return true
+  }
+
+  /// Like `set(for:)`, but reads the path in lower case and with a final slash.
+  @inline(__always) func set(forLenient path: Span<UInt8>) -> Int {
+    let count = path.isEmpty || path[path.count - 1] != ASCII.slash ? path.count + 1 : path.count
+    var node = 0
+    var position = 0
+    while position < count {
+      guard let found = nodes[node].firstBytes.firstIndex(of: Self.byte(ofLenient: path, at: position)) else {
+        return nodes[node].prefixes
+      }
+      let child = nodes[node].children[found]
+      let length = nodes[child].edge.count
+      guard count - position >= length else { return nodes[node].prefixes }
+      for index in 1..<length where nodes[child].edge[index] != Self.byte(ofLenient: path, at: position + index) {
+        return nodes[node].prefixes
+      }
+      position += length
+      node = child
+    }
+    return nodes[node].exact
+  }
+
+  @inline(__always) private static func byte(ofLenient path: Span<UInt8>, at position: Int) -> UInt8 {
+    position < path.count ? ASCII.lowercased(path[position]) : ASCII.slash
   }
 
   func extent(ofSet set: Int) -> Range<Int> { extents[set] }

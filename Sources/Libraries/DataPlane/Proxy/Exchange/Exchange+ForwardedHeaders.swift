@@ -7,16 +7,26 @@ import SnapshotModel
 extension Exchange {
   /// Overwrites the forwarding headers that a gateway's client sent. Returns false for a forwarding loop.
   @inline(__always) func writeGatewayHeaders() -> Bool {
-    head.headers.removeAll { _, name in Bytes.hasPrefix(lowercase: name, Names.envoyPrefix) }
     if !manager.keepsRequestID { head.headers.remove(.requestID) }
     if manager.defaults.gatewayClientCertificate != .alwaysForwardOnly { head.headers.remove(.forwardedClientCert) }
     // Determine the scheme for all later steps from the connection. The scheme that the client claims is not trusted.
     let isHTTPS = caller.isTLS || (trustsForwardedProtocol && cameByHTTPS)
     if head.isHTTPS != isHTTPS { head.setScheme(secure: isHTTPS) }
-    if state.hasExposedHosts, !ForwardedHeaders(exchange: self).replace() { return false }
+    if manager.forwardedHops == nil, caller.gatewayClient == nil {
+      guard ForwardedHeaders.replace(in: self) else { return false }
+      if manager.skipsForwardedFor { head.headers.remove(.forwardedFor) }
+    } else {
+      guard extendForwardedHeaders() else { return false }
+    }
+    tellPort()
+    return true
+  }
+
+  /// Passes on the forwarding headers of a trusted proxy or of a client with a mesh identity. Returns false for a forwarding loop.
+  private func extendForwardedHeaders() -> Bool {
+    head.headers.removeAll { _, name in Bytes.hasPrefix(lowercase: name, Names.envoyPrefix) }
     guard appendForwardedFor() else { return false }
     tellExternalAddress()
-    tellPort()
     if !trustsForwardedProtocol { head.headers.set(caller.isTLS ? Names.forwardedHTTPS : Names.forwardedHTTP) }
     return true
   }

@@ -1,6 +1,6 @@
 import Traffic
 
-/// Finds requests that a route has led back to a gateway: each round adds the same peer to `x-forwarded-for`.
+/// Finds requests that a route has led back to a gateway: each round adds the same entry to `cdn-loop` or `x-forwarded-for`.
 enum ForwardingLoop {
   /// The most repeats of one address. Chained gateways on one host need a few; mirroring doubles the load with each loop.
   static let roundsMax = 10

@@ -21,6 +21,8 @@ final class DownstreamCache {
   var certificateElement: (details: ProxyDefaults.CertificateDetails, text: [UInt8])?
   /// The client's `x-forwarded-client-cert` element for a local workload, valid for one state generation.
   var forwardedCertificate: (generation: UInt64, localWorkload: Int, line: HeaderLine?)?
+  /// What a gateway has told the application about the client of the last request.
+  var forwardedHeaders: ForwardedHeaders?
 
   /// Its IP address in network order.
   private(set) lazy var ipBytes: [UInt8] = address.ip?.unmapped.bytes ?? []

@@ -20,8 +20,6 @@ final class ServingState: Sendable {
   let knownNodes: KnownNodes?
   let foreign: ForeignDomains?
   let challenges: ChallengeAnswers?
-  /// Lets requests skip the listener lookup on nodes without exposed hosts.
-  let hasExposedHosts: Bool
   let guardedTLSHosts: HostSet
   /// The parts of each cluster that the workers share.
   let loads: LoadTable
@@ -118,7 +116,6 @@ final class ServingState: Sendable {
     foreign = state.identities.foreign
     challenges = ChallengeAnswers(state.challenges, for: state.snapshot, after: old?.challenges)
     guardedTLSHosts = state.snapshot.guardedTLSHosts
-    hasExposedHosts = state.snapshot.gateways.contains { $0.exposedHosts != nil }
     self.generation = generation
     policyNumber = old.flatMap { state.snapshot.hasSamePolicies(as: $0.snapshot) ? $0.policyNumber : nil } ?? generation
     sourceLines = Self.sourceHeaderLines(of: state.snapshot)

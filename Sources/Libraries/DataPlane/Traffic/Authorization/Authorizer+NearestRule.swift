@@ -23,7 +23,7 @@ extension CallAttribute {
 extension Authorizer {
   /// For a call that no ALLOW rule matches, the rules that come closest to matching, nearest first.
   public func nearestRules(_ facts: PolicyAttributes, _ request: (some RequestView)?) -> [NearestRule] {
-    let evaluation = RuleEvaluation(facts: facts, request: request, allows: true)
+    let evaluation = RuleEvaluation(facts: facts, request: request, allows: true, reading: refusedReading(facts, request))
     let all = withBytes(request) { bytes in
       let lists = policies.allowAtServices + [policies.allow].compactMap { $0 }
       let refusing = lists.first { evaluation.firstMatch(in: $0, bytes) == nil }

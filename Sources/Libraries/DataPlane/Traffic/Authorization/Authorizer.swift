@@ -1,3 +1,4 @@
+import HTTPCodec
 import Primitives
 import SnapshotModel
 
@@ -25,6 +26,8 @@ public final class Authorizer: Sendable {
   private let allowIndex: AuthorizationRuleIndex?
   /// Whether `denyIndex` and `allowIndex` cover all DENY and ALLOW rules.
   private let isIndexed: Bool
+  /// Whether a DENY or ALLOW rule tests the path.
+  private let looksAtPaths: Bool
 
   public init(_ policies: AuthorizationPolicies) {
     self.policies = policies
@@ -32,6 +35,7 @@ public final class Authorizer: Sendable {
     allowIndex = policies.allow?.index
     isIndexed =
       policies.allowAtServices.isEmpty && [policies.deny, policies.allow].compactMap { $0 }.allSatisfy { $0.index != nil }
+    looksAtPaths = ([policies.deny, policies.allow].compactMap { $0 } + policies.allowAtServices).contains { $0.looksAtPaths }
   }
 
   /// Finds the external authorizer that must be called before any other policy is evaluated.
@@ -42,19 +46,35 @@ public final class Authorizer: Sendable {
     return withBytes(request) { bytes in
       let evaluation = RuleEvaluation(facts: facts, request: request, allows: false)
       for index in answered..<policies.external.count {
-        guard let rule = evaluation.firstMatch(in: policies.external[index].rules, bytes) else { continue }
+        guard let rule = evaluation.firstMatchInAnyReading(in: policies.external[index].rules, bytes) else { continue }
         return policies.external[index].authorizer == nil ? .deny(rule: rule) : .ask(index, rule: rule)
       }
       return .none
     }
   }
 
-  /// Decides once the authorizers have agreed.
+  /// Decides once the authorizers have agreed. A request passes only if it is allowed in every reading of its path.
   public func decide(_ facts: PolicyAttributes, _ request: (some RequestView)?) -> Decision {
-    let decision = evaluate(facts, request)
+    var decision = evaluate(facts, request, as: nil)
+    if looksAtPaths, decision.isAllowed, let refusal = refusalOfOtherReading(facts, request) { decision = refusal.decision }
     assert(
       decision.isAllowed || request.map { allowsByIndex($0, from: facts.peer) } != true, "the index allows a denied request")
     return decision
+  }
+
+  /// For a request that is allowed as it was sent, the reading for which it is refused.
+  func refusedReading(_ facts: PolicyAttributes, _ request: (some RequestView)?) -> PathReading? {
+    evaluate(facts, request, as: nil).isAllowed ? refusalOfOtherReading(facts, request)?.reading : nil
+  }
+
+  private func refusalOfOtherReading(_ facts: PolicyAttributes, _ request: (some RequestView)?) -> (
+    reading: PathReading, decision: Decision
+  )? {
+    for reading in PathReading.others(of: request) {
+      let decision = evaluate(facts, request, as: reading)
+      if !decision.isAllowed { return (reading, decision) }
+    }
+    return nil
   }
 
   /// Fast path: true if the indices alone prove that `decide` would allow the request. False is inconclusive.
@@ -62,6 +82,7 @@ public final class Authorizer: Sendable {
     isIndexed && peer?.isGuest != true
       && request.withBytes { bytes in
         let path = bytes.extracting(request.path)
+        if looksAtPaths, !PathVariants.isPlain(path) { return false }
         let method = bytes.extracting(request.methodName)
         if let denyIndex, denyIndex.hasMatch(peer, path: path, method: method) != false { return false }
         guard let allowIndex else { return true }
@@ -71,9 +92,9 @@ public final class Authorizer: Sendable {
 
   /// A matching DENY rule refuses the call. Otherwise each list of ALLOW rules must have a match, and a peer from a guest site
   /// must also match a rule that names it.
-  private func evaluate(_ facts: PolicyAttributes, _ request: (some RequestView)?) -> Decision {
+  func evaluate(_ facts: PolicyAttributes, _ request: (some RequestView)?, as reading: PathReading?) -> Decision {
     withBytes(request) { bytes in
-      var evaluation = RuleEvaluation(facts: facts, request: request, allows: false)
+      var evaluation = RuleEvaluation(facts: facts, request: request, allows: false, reading: reading)
       if let deny = policies.deny, let rule = evaluation.firstMatch(in: deny, bytes) {
         return Decision(isAllowed: false, rule: rule)
       }
@@ -91,7 +112,7 @@ public final class Authorizer: Sendable {
   /// The rule for which a call is to be written into the audit log.
   public func audit(_ facts: PolicyAttributes, _ request: (some RequestView)?) -> Origin? {
     guard let rules = policies.audit else { return nil }
-    return withBytes(request) { RuleEvaluation(facts: facts, request: request, allows: false).firstMatch(in: rules, $0) }
+    return withBytes(request) { RuleEvaluation(facts: facts, request: request, allows: false).firstMatchInAnyReading(in: rules, $0) }
   }
 
   func withBytes<Result>(_ request: (some RequestView)?, _ body: (Span<UInt8>) -> Result) -> Result {

@@ -12,4 +12,11 @@ public struct DryRunResult: Sendable, Hashable {
   /// Whether each policy in `AuthorizationPolicies.dryRun` would have allowed the call. An ALLOW policy has no result if another
   /// one admits the call.
   public internal(set) var policies: [Bool?]
+
+  /// Adds the result for another reading of the path. A refusal in any reading counts.
+  mutating func addRefusals(of other: DryRunResult) {
+    if deny?.isAllowed == true, other.deny?.isAllowed == false { deny = other.deny }
+    if allow?.isAllowed == true, other.allow?.isAllowed == false { allow = other.allow }
+    policies = zip(policies, other.policies).map { $1 == false ? false : $0 ?? $1 }
+  }
 }

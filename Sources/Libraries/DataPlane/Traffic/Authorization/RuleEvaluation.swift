@@ -9,6 +9,8 @@ struct RuleEvaluation<Request: RequestView> {
   let request: Request?
   /// Whether a match allows the call. For a repeated header, every interpretation must match to allow, and any one to deny.
   var allows: Bool
+  /// The reading of the path that the rules test; nil for the path as it was sent.
+  var reading: PathReading?
 
   func decision(by allow: AuthorizationRules, _ bytes: Span<UInt8>) -> Authorizer.Decision {
     let rule = firstMatch(in: allow, bytes)
@@ -16,15 +18,33 @@ struct RuleEvaluation<Request: RequestView> {
   }
 
   func firstMatch(in rules: AuthorizationRules, _ bytes: Span<UInt8>) -> AuthorizationRule.Origin? {
-    guard let index = rules.index else {
+    guard let index = rules.index, reading == nil || reading?.path != nil else {
       for number in rules.rules.indices where matches(rules.rules, number, bytes) { return rules.origins[number] }
       return nil
     }
     var selection = index.selection(for: facts.peer)
     if let path = request?.path, let method = request?.methodName {
+      if let read = reading?.path {
+        var other = selection
+        index.select(path: read.span, method: bytes.extracting(method), in: &other)
+        if let number = index.first(of: other, where: { matches(rules.rules, $0, bytes) }) { return rules.origins[number] }
+        // A rule may still admit this reading by spelling out the path that was sent.
+      }
       index.select(path: bytes.extracting(path), method: bytes.extracting(method), in: &selection)
     }
     return index.first(of: selection) { matches(rules.rules, $0, bytes) }.map { rules.origins[$0] }
+  }
+
+  /// The first rule that matches the path as it was sent, or else in another reading.
+  func firstMatchInAnyReading(in rules: AuthorizationRules, _ bytes: Span<UInt8>) -> AuthorizationRule.Origin? {
+    if let rule = firstMatch(in: rules, bytes) { return rule }
+    guard rules.looksAtPaths else { return nil }
+    for reading in PathReading.others(of: request) {
+      var other = self
+      other.reading = reading
+      if let rule = other.firstMatch(in: rules, bytes) { return rule }
+    }
+    return nil
   }
 
   func matches(anyOf rules: [AuthorizationRule], _ bytes: Span<UInt8>) -> Bool {
@@ -56,7 +76,8 @@ struct RuleEvaluation<Request: RequestView> {
 
   /// Whether the call has the attribute with one of these values.
   ///
-  /// - Parameter widely: if a header is repeated or is a list, a match of any single item is enough. Otherwise the joined value must match.
+  /// - Parameter widely: whether the values keep requests out. Then a match of any single item of a repeated header or list is
+  ///   enough, a host's port is ignored, and a path is a `LenientPath`.
   private func has(_ attribute: CallAttribute, _ values: [ValueMatch], widely: Bool, _ bytes: Span<UInt8>) -> Bool {
     switch attribute {
     case .principal: return has(facts.peer?.principal, values)
@@ -71,11 +92,11 @@ struct RuleEvaluation<Request: RequestView> {
     case .serverName: return has(facts.serverName, values, ignoringCase: true)
     case .host:
       guard let request else { return false }
-      return hasHost(request, values, bytes)
+      return hasHost(request, values, widely: widely, bytes)
     // Read individual properties to avoid copying the whole request.
     case .method: return has(request?.methodName, values, bytes)
-    case .path: return has(request?.path, values, bytes)
-    case .target: return has(request?.target, values, bytes)
+    case .path: return hasPath(request?.path, values, widely: widely, withQuery: false, bytes)
+    case .target: return hasPath(request?.target, values, widely: widely, withQuery: true, bytes)
     case .header(let name):
       guard let request else { return false }
       return hasHeader(request, name, values, widely: widely, bytes)
@@ -105,17 +126,36 @@ struct RuleEvaluation<Request: RequestView> {
     values.contains { if case .block(let block) = $0 { block.contains(address) } else { false } }
   }
 
+  private func hasPath(_ part: Range<Int>?, _ values: [ValueMatch], widely: Bool, withQuery: Bool, _ bytes: Span<UInt8>) -> Bool {
+    guard let part else { return false }
+    let sent = bytes.extracting(part)
+    if let reading {
+      if widely { return values.contains { reading.isKeptOut(by: $0, withQuery: withQuery) } }
+      for value in values where reading.isAdmitted(by: value, sent: sent, withQuery: withQuery) { return true }
+      return false
+    }
+    guard widely else { return has(sent, values) }
+    for value in values where withQuery ? value.matchesLeniently(target: sent) : value.matchesLeniently(path: sent) { return true }
+    return false
+  }
+
   /// Matches the request's host, ignoring a trailing dot as routing does.
-  private func hasHost(_ request: Request, _ values: [ValueMatch], _ bytes: Span<UInt8>) -> Bool {
+  private func hasHost(_ request: Request, _ values: [ValueMatch], widely: Bool, _ bytes: Span<UInt8>) -> Bool {
     let authority = request.authority
     let host = request.host
+    func has(_ sent: Span<UInt8>) -> Bool {
+      for value in values where value.matches(host: sent.extracting(first: host.count), ofAuthority: sent, keepingOut: widely) {
+        return true
+      }
+      return false
+    }
     guard host.upperBound < authority.upperBound, bytes[host.upperBound] == ASCII.dot else {
-      return has(bytes.extracting(authority), values, ignoringCase: true)
+      return has(bytes.extracting(authority))
     }
     var name: [UInt8] = []
     name.append(bytes.extracting(authority.lowerBound..<host.upperBound))
     name.append(bytes.extracting(host.upperBound + 1..<authority.upperBound))
-    return has(name.span, values, ignoringCase: true)
+    return has(name.span)
   }
 
   /// Whether a header's value, or any item of it as a list, matches. An intermediary may have joined several headers.

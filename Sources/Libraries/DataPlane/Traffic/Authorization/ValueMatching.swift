@@ -16,6 +16,11 @@ extension ValueMatch {
     }
   }
 
+  /// A value that keeps requests out ignores the port, because routes and servers do.
+  public func matches(host: Span<UInt8>, ofAuthority authority: Span<UInt8>, keepingOut: Bool) -> Bool {
+    matches(authority, ignoringCase: true) || (keepingOut && host.count < authority.count && matches(host, ignoringCase: true))
+  }
+
   private static func stands(_ text: [UInt8], in value: Span<UInt8>, at offset: Int, _ ignoringCase: Bool) -> Bool {
     guard offset >= 0, value.count - offset >= text.count else { return false }
     for index in text.indices {

@@ -28,7 +28,8 @@ public struct OtherRoutes {
     host = table.ports[own.port].virtualHosts[own.virtualHost].compiled
     guard case .forward = host.routes[own.route].action else { return }
     let rewrites = host.routes[own.route].rewrite?.uri != nil
-    guard rewrites || head.withBytes({ Self.hasVariants($0.extracting(head.path)) }) else { return }
+    let hasOtherAuthority: Bool = host.testsAuthority && head.port != nil
+    guard rewrites || hasOtherAuthority || head.withBytes({ hasVariants($0.extracting(head.path)) }) else { return }
     var context = RequestContext(port: table.ports[own.port].port, isHTTPS: isHTTPS)
     context.claims = claims
     var search = Search(head: head, context: context, host: host, own: own)
@@ -98,10 +99,10 @@ public struct OtherRoutes {
     }
   }
 
-  private static func hasVariants(_ path: Span<UInt8>) -> Bool {
+  private func hasVariants(_ path: Span<UInt8>) -> Bool {
     if !PathVariants.isPlain(path) || (path.count > 1 && path[path.count - 1] == ASCII.slash) { return true }
     for index in path.indices where ASCII.lowercased(path[index]) != path[index] { return true }
-    return false
+    return host.spellings?.others(of: path).isEmpty == false
   }
 
   private mutating func add(_ found: RouteReference?) {
@@ -123,20 +124,30 @@ public struct OtherRoutes {
 
   /// The number of path bytes that the route matches literally.
   private func writtenBytes(of reference: RouteReference?) -> Int {
-    switch reference.flatMap({ host.routes[$0.route].pathMatch($0.match) }) {
-    case .exact(let text), .prefix(let text), .segmentPrefix(let text): text.count
-    case .regex, nil: 0
-    }
+    reference.flatMap { host.routes[$0.route].pathMatch($0.match) }?.writtenText?.count ?? 0
   }
 
-  /// Adds the routes that the path matches in lower case or without its last slash, since Express and ASP.NET ignore both. Other servers
-  /// do not, so only a more specific route counts.
+  /// Adds the routes that the request matches as a `LenientPath`, or without its host's port. Not all servers ignore these, so
+  /// only a more specific route counts.
   private mutating func addLenientVariants(of path: [UInt8], on route: RouteReference?, _ search: inout Search) {
     let kept = writtenBytes(of: route)
     let lowered = Array(path.prefix(kept)) + path.dropFirst(kept).map(ASCII.lowercased)
     let isOpenEnded = lowered.count > max(1, kept) && lowered.last == ASCII.slash
-    for variant in [lowered] + (isOpenEnded ? [Array(lowered.dropLast())] : []) where variant != path {
-      guard search.head.setTarget(variant), let found = search.route(), found.route < (route?.route ?? .max) else { continue }
+    var variants: [[UInt8]] = [lowered] + (isOpenEnded ? [Array(lowered.dropLast())] : [])
+    if path.count > kept, let spellings = host.spellings {
+      variants += spellings.others(of: path.span).filter { $0.starts(with: path.prefix(kept)) }
+    }
+    variants.removeAll { $0 == path }
+    addRoutes(of: variants, before: route, &search)
+    guard host.testsAuthority, search.head.port != nil else { return }
+    var withoutPort = search
+    guard withoutPort.head.setAuthority(search.head.headers.copy(search.head.host)) else { return }
+    addRoutes(of: [path] + variants, before: route, &withoutPort)
+  }
+
+  private mutating func addRoutes(of paths: [[UInt8]], before route: RouteReference?, _ search: inout Search) {
+    for path in paths {
+      guard search.head.setTarget(path), let found = search.route(), found.route < (route?.route ?? .max) else { continue }
       if case .redirect = host.routes[found.route].action { continue }
       add(found)
     }

@@ -176,9 +176,9 @@ final class HostEntrance {
     if let known = policiesByOwner[owner] { return known }
     let access =
       listener.accessByGateway.isEmpty ? listener.access : owner.map { listener.accessByGateway[$0] } ?? listener.access
-    func applicable(_ rules: AuthorizationRules?) -> [AuthorizationRule] {
+    func applicable(_ rules: AuthorizationRules?, allows: Bool = false) -> [AuthorizationRule] {
       work += rules?.rules.count ?? 0
-      return rules?.rules.compactMap { $0.given(outcome) } ?? []
+      return rules?.rules.compactMap { rule in rule.given { outcome(of: $0, inRuleThatAllows: allows) } } ?? []
     }
     func name(_ origin: AuthorizationRule.Origin?, _ kind: String = "AuthorizationPolicy") -> String {
       origin.map { "\(kind) \($0.namespace)/\($0.policy)" } ?? "an ALLOW policy"
@@ -186,7 +186,7 @@ final class HostEntrance {
     var found = applicable(access.requests.deny).map { PageGuard(.denial($0), of: name($0.origin)) }
     var allowRules: [AuthorizationRule] = []
     for list in [access.requests.allow].compactMap(\.self) + access.requests.allowAtServices {
-      let rules = applicable(list)
+      let rules = applicable(list, allows: true)
       allowRules += rules
       if rules.contains(where: \.matchesEverything) { continue }
       found.append(PageGuard(.allowance(rules), of: name(rules.first?.origin ?? list.origins.first)))
@@ -202,11 +202,14 @@ final class HostEntrance {
   }
 
   /// Nil for a test that depends on the request or its client.
-  private func outcome(of test: AttributeTest) -> Bool? {
+  private func outcome(of test: AttributeTest, inRuleThatAllows allows: Bool) -> Bool? {
     if test.attribute == .destinationPort { return test.holds { $0.covers(port: listener.port) } }
     let testsHost = test.attribute == .host || (test.attribute == .serverName && listener.role.isTLS)
     guard !host.hasPrefix("*"), testsHost else { return nil }
-    let name = Array((test.attribute == .host ? authority : host).utf8)
-    return test.holds { $0.matches(name.span) }
+    let (name, sent) = (Array(host.utf8), Array((test.attribute == .host ? authority : host).utf8))
+    func has(_ values: [ValueMatch], keepingOut: Bool) -> Bool {
+      values.contains { $0.matches(host: name.span, ofAuthority: sent.span, keepingOut: keepingOut) }
+    }
+    return (test.any.isEmpty || has(test.any, keepingOut: !allows)) && !has(test.none, keepingOut: allows)
   }
 }

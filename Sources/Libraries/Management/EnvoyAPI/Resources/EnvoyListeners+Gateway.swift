@@ -53,9 +53,6 @@ extension EnvoyListeners {
     if !server.settings.allSatisfy(\.isAboutSlashes) {
       translation.note("\(name) lacks the listener settings of EnvoyFilters and proxy.istio.io/config")
     }
-    if server.exposedHosts != nil {
-      translation.note("\(name) passes on the forwarded headers of clients, also at exposed hosts")
-    }
     if server.responses != nil { translation.note("\(name) lacks the compression and pages of BackendTrafficPolicies") }
     switch server.role {
     case .http: return [(["*"], requests(at: server, named: name, neighbours: []))]
