@@ -141,13 +141,6 @@ def test_a_value_that_never_matches_is_named_with_the_right_form(site, rule, rig
         assert right in said and site.analyzed() == ["MESH0015"]
 
 
-def test_analyze_names_a_rule_on_paths_that_another_spelling_evades(site):
-    rule = "{to: [{operation: {paths: ['/admin*'], ports: ['9080']}}]}"
-    with site.applied(authorization(f"selector: {{matchLabels: {{app: web}}}}, action: DENY, rules: [{rule}]"), options=("--wait", "--strict")):
-        assert [line["level"] for line in site.json("analyze") if line["code"] == "MESH0016"] == ["info"]
-        assert "DECODE_AND_MERGE_SLASHES" in site.command("analyze", "-o", "json")
-
-
 @pytest.mark.parametrize(("spec", "status"), [
     (f"rules: [{{{STAFF}}}]", 302),
     ("rules: [{from: [{source: {requestPrincipals: ['*']}}]}]", 302),

@@ -73,6 +73,21 @@ def test_fault_injection_closes_no_neighbouring_path(lab, aborted, neighbour):
         assert [status(lab, path) for path in ("/api/x", "/API/x", "//api/x")] == [aborted, neighbour, neighbour]
 
 
+def test_a_policy_holds_in_every_reading_of_a_path_and_a_host(lab):
+    def policy(name, action, *operations):
+        rules = [{"to": [{"operation": operation} for operation in operations]}]
+        return made("AuthorizationPolicy", f"istio-system/{name}", {"selector": AT_GATEWAY, "action": action, "rules": rules})
+
+    closed = policy("closed", "DENY", {"paths": ["/public/admin/*"]}, {"hosts": ["b.test"]})
+    opened = policy("opened", "ALLOW", {"paths": ["/public/*", "*.css"]})
+    with lab.applied(DOOR, routes("default/a", ["a.test", "b.test"], ("default/door",), to("site")), closed, opened):
+        for path in ["/public//admin/a", "/public/admin;x/a", "/public/Admin/a", "/public/..%2fsecret", "/secret;.css"]:
+            explained = json.loads(lab.command("explain", "--gateway", "8080", f"http://a.test{path}", "-o", "json", check=False))
+            assert (status(lab, path), explained["explanation"]["verdict"]["status"]) == (403, 403), path
+        assert status(lab, "/public/a", host="b.test:8081") == 403
+        assert lab.get(ISTIO_PORT, "a.test", "/public/group%2Fproject").echo["path"] == "/public/group%2Fproject"
+
+
 def test_the_edge_profile_leaves_no_way_by_slashes_past_a_gateways_policy(lab):
     closed = made("AuthorizationPolicy", "istio-system/closed", {"selector": AT_GATEWAY, "action": "DENY", "rules": [{"to": [{"operation": {"paths": ["/admin*"]}}]}]})
     with lab.applied(DOOR, at_door("default/a", to("site")), closed, mesh_config({"defaultConfig": {"connectionSettings": {"profile": "EDGE"}}})):

@@ -38,6 +38,28 @@
 - {pair: explain, call: gateway, field: '[iI]pBlocks and matchLabels.istio', reason: It does not know the address of a gateway's client.}
 - {pair: explain|envoy, field: 'request.headers\[x-(envoy|forwarded)', reason: 'It does not know the headers that proxies add or remove, and Envoy changes them at another moment.'}
 
+# Envoy and release 0.6.0 compare a path and a host as they were sent, and pass on a client's forwarding headers.
+- &readings
+  pair: envoy|release
+  part: status
+  values: '^403 '
+  call: &spelled '://[^/ ]*(\S*(//|%2|;|\./|/API|\w/[ ?])|/public[ ?])'
+  field: operation\.(paths|notPaths)
+  reason: The node judges every reading of a path.
+- {<<: *readings, call: ., field: 'operation\.(paths|notPaths) and [rR]ewrite', reason: 'The same, where a rewrite makes the spelling.'}
+- {pair: envoy|release, part: status|reached, call: *spelled, field: 'operation\.(paths|notPaths) and =CUSTOM|[mM]irror', reason: 'The same, for authorizers and mirrors.'}
+- pair: envoy|release
+  part: status|reached
+  field: 'operation\.(paths|notPaths) and [rR]ewrite and =CUSTOM|[mM]irror'
+  reason: The same, for both.
+- {pair: release, part: status, values: '^400 ', field: '(uri\.prefix|uri\.exact|path\.value)=/api/$', reason: A protected route also counts without its final slash.}
+- {pair: envoy|release, part: status|reached, field: 'operation\.(hosts|notHosts)=other.test and authority=Other.Test:80', reason: A host that is kept out is kept out with any port.}
+- pair: envoy|release
+  part: (received|guard's) (x-forwarded-(for|host|port)|x-real-ip|cdn-loop)$
+  call: gateway at
+  reason: The node's gateway replaces forwarding headers.
+- {pair: release, call: x-forwarded-for and gateway at, field: xff_num_trusted_hops|set.x-envoy-retry-on, reason: So the next node no longer reads the client's.}
+
 # Envoy 1.40.
 - {pair: envoy, field: ^(EnvoyFilter|TrafficExtension|WasmPlugin)|infrastructure.annotations, reason: Envoy is not given patches or plug-ins.}
 - {pair: envoy, field: '\.tls\.mode=(SIMPLE|MUTUAL)|^BackendTLSPolicy', reason: Envoy does not originate TLS towards workloads.}

@@ -10,6 +10,15 @@ import Testing
   func `servers agree on most paths`(path: String) { #expect(readings(path).isEmpty) }
 
   @Test(arguments: [
+    "/a/.", "/a/..", "/./a", "/a/../b", "/caf%c3%a9", "/a%40b", "/a%25", "/a%5C", "/a%2F", "/.%2E", "/a;", "/a//",
+  ])
+  func `these paths are not plain`(path: String) {
+    let bytes = Array(path.utf8)
+    let isPlain: Bool = PathVariants.isPlain(bytes.span)
+    #expect(!isPlain)
+  }
+
+  @Test(arguments: [
     "//admin", "/%2Fadmin", "/\\admin", "/a/..%2fadmin", "/a/..;b/admin", "/a/..%3b/admin", "/a%5c..%5cadmin", "/%61dmin",
     "/a/%252e%252e/admin", "/admin;.css", "//host/admin",
   ])

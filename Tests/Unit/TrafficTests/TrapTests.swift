@@ -344,13 +344,14 @@ import Traffic
 
   @Test(
     arguments: [
-      ("DENY", "hosts: [a.com]", "evades"), ("DENY", "hosts: [a.com, 'a.com:80']", "evades"),
-      ("DENY", "hosts: ['*.a.com']", "evades"),
-      ("ALLOW", "notHosts: [a.com]", "evades"), ("ALLOW", "hosts: [a.com]", "another host"),
-      ("DENY", "hosts: [A.com, 'a.com:*']", nil), ("DENY", "hosts: ['a.com*']", nil),
+      ("DENY", "hosts: [a.com]", nil), ("DENY", "notHosts: ['*.a.com']", "another host"),
+      ("ALLOW", "notHosts: [a.com]", nil), ("ALLOW", "hosts: [a.com]", "another host"),
+      ("ALLOW", "hosts: [A.com, 'a.com:*']", nil), ("ALLOW", "hosts: ['a.com*']", nil),
       ("ALLOW", "hosts: [a.com, 'a.com:80']", nil),
     ] as [(String, String, String?)])
-  func `a host without its ports is a warning, as routes ignore the port`(action: String, hosts: String, words: String?) {
+  func `a host that is admitted without its ports is a warning, as routes ignore the port`(
+    action: String, hosts: String, words: String?
+  ) {
     let found = findings("AuthorizationPolicy", "action: \(action), rules: [{to: [{operation: {ports: ['80'], \(hosts)}}]}]")
     #expect(found.map { $0.severity == .warning && $0.reason.contains(words ?? "") } == (words == nil ? [] : [true]))
   }

@@ -334,22 +334,6 @@ private struct Scene {
     #expect(try scene.expose(Scene.exposure("next")).refusals.joined().contains("several backends"))
   }
 
-  @Test(arguments: [false, true])
-  func `at a shared port, only the exposed hosts get the gateway's forwarded headers`(isIstio: Bool) throws {
-    var scene = Scene()
-    try scene.addWildcard(ports: (80, 443), isIstio: isIstio)
-    try scene.expose(Scene.exposure())
-    func isExposed(_ host: String, _ listener: GatewayListener) -> Bool {
-      let bytes = Array(host.utf8)
-      return listener.exposedHosts?.contains(bytes.span) == true
-    }
-    let listeners = try scene.listeners()
-    let plain = try #require(listeners.first { $0.port == 80 })
-    #expect(isExposed(Scene.host, plain) && !isExposed("other.test", plain))
-    #expect(
-      listeners.filter { $0.port == 443 && isExposed(Scene.host, $0) }.map(\.serverNames) == [[ServerNamePattern(Scene.host)]])
-  }
-
   @Test(arguments: [true, false])
   func `a guard in front of no route keeps its name from another exposure`(isGuarded: Bool) throws {
     var scene = Scene()

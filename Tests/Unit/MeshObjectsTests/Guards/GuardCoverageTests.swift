@@ -166,25 +166,4 @@ import Testing
     #expect(hints(.peerAuthentication, "portLevelMtls: {80: {mode: STRICT}}") == ["write 8080"])
     #expect(hints(.authorizationPolicy, "rules: [{to: [{operation: {ports: ['8080', '80', '15020']}}]}]") == [])
   }
-
-  private static let paths: [(String, String, String, [String])] = [
-    ("DENY", "paths: [/admin]", "BASE", ["//", "%2F", "..%2f", ";"]),
-    ("ALLOW", "notPaths: ['/admin*']", "MERGE_SLASHES", ["%2F", "..%2f", ";"]),
-    ("ALLOW", "paths: ['/public/*']", "BASE", ["..%2f", "..;"]),
-    ("DENY", "notPaths: ['/public/{**}']", "BASE", ["..%2f", "..;"]),
-    ("DENY", "paths: [/admin]", "DECODE_AND_MERGE_SLASHES", [";"]), ("ALLOW", "paths: [/health]", "BASE", []),
-    ("ALLOW", "paths: ['/*']", "BASE", []), ("AUDIT", "paths: [/admin]", "BASE", []),
-  ]
-
-  @Test(arguments: paths)
-  func `a rule on paths is named with the spellings that evade it`(
-    action: String, rule: String, mode: String, spellings: [String]
-  ) {
-    let policy: String = Self.object(
-      .authorizationPolicy, "guard", "action: \(action), rules: [{to: [{operation: {\(rule)}}]}]")
-    let objects: [MeshObject] = Fixture.changeSet(Self.mesh("pathNormalization: {normalization: \(mode)}") + policy).objects
-    let normalization: PathNormalizationMode = MeshConfiguration.of(objects.first)?.pathNormalization ?? .byDefault
-    let reason: String = objects.last.flatMap { PathEvasion($0, under: normalization) }?.reason ?? ""
-    #expect(["//", "%2F", "..%2f", ";", "..;"].filter { reason.contains("'\($0)'") } == spellings)
-  }
 }

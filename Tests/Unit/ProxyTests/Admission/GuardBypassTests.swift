@@ -81,6 +81,31 @@ import Testing
     #expect(shop.requests.first?.contains("x-envoy-external-address: \(address)\r\n") == true)
   }
 
+  @Test(arguments: [0, 1])
+  func `a gateway replaces forwarding headers, unless it trusts a proxy`(hops: Int) async throws {
+    let shop = Origin.text("shop")
+    let names = [
+      "X-Real-IP", "Forwarded", "X-Forwarded-For", "True-Client-IP", "X-Forwarded-Host", "X-Original-URL", "X_Real_IP",
+      "CF-Connecting-IP", "Proxy-Client-IP", "WL-Proxy-Client-IP",
+    ]
+    let fields: String = names.map { "\($0): forged\r\n" }.joined() + "CDN-Loop: other\r\n"
+    let text = Self.edge + Self.settings("defaultConfig: {gatewayTopology: {numTrustedProxies: \(hops)}}")
+    let hosts = [("shop", 80), ("shop.test:8443", 8443)]
+    _ = try await ConfiguredMesh.run(text, [.gateway(), .server("shop", shop)]) { mesh in
+      let client = TestClient(port: mesh.gateways[8080] ?? 0)
+      return hosts.map { client.request("GET / HTTP/1.1\r\nHost: \($0.0)\r\n\(fields)\r\n")?.status }
+    }
+    try #require(shop.requests.count == hosts.count)
+    for (request, (host, port)) in zip(shop.requests, hosts) {
+      #expect(request.ranges(of: "forged").count == (hops == 0 ? 0 : names.count), "\(request)")
+      let own = [
+        "x-real-ip: 127.0.0.1", "x-forwarded-for: 127.0.0.1", "x-forwarded-host: \(host)", "x-forwarded-port: \(port)",
+        "cdn-loop: other, mesh-node",
+      ]
+      for line in own { #expect(request.contains("\(line)\r\n") == (hops == 0), "\(line) in \(request)") }
+    }
+  }
+
   @Test func `naming another Service gets no call past the policy of the one that it is for`() async throws {
     let (shop, other) = (Origin.text("shop"), Origin.text("other"))
     let open = ConfiguredMesh.object(

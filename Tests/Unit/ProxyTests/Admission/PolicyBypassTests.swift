@@ -78,29 +78,29 @@ import Testing
         .path("/admin", false), .path("/./admin", false), .path("/x/../admin", false), .path("/%2e%2E/admin", false),
         .path("/x/.%2e/admin", false), .path("/%61dmin", false), .path("/x\\..\\admin", false), .path("/admin\\x", false),
         .path("/admin?x", false), .path("/admin/", false), .path("/admin/..;/x", false), .path("/admin/x?y=/../z", false),
-        // Other resources of a server that follows RFC 3986.
-        .path("/", true), .path("/admin;x=y", true), .path("/..;/admin", true), .path("/ADMIN", true),
-        .path("/admin%2fx", true),
-        .path("/x?/admin", true), .path("/admin/../x", true),
+        .path("/admin;x=y", false), .path("/..;/admin", false), .path("/ADMIN", false), .path("/admin%2fx", false),
+        .path("//admin/x", false), .path("/", true), .path("/x/a%2Fb;c", true), .path("/x?/admin", true),
+        .path("/admin/../x", true),
       ])
     try await Self.check(
       Self.onlyOpen,
       [
         .path("/open", true), .path("/%6Fpen/x", true), .path("/open/../admin", false), .path("/open/%2e%2e/admin", false),
         .path("/open\\..\\admin", false), .path("/openx", false), .path("/x?/open", false), .path("/Open", false),
+        .path("/open/..%2fadmin", false), .path("/open/..;/admin", false), .path("/open/group%2Fproject", true),
       ])
   }
 
   @Test func `E1: slashes are merged and decoded before a policy sees them, where the mesh says so`() async throws {
     try await Self.check(
       Self.settings("pathNormalization: {normalization: MERGE_SLASHES}") + Self.noAdmin,
-      [.path("//admin", false), .path("/x/..//admin", false), .path("///admin///x", false), .path("/x%2f..%2fadmin", true)])
+      [.path("//admin", false), .path("/x/..//admin", false), .path("///admin///x", false), .path("/x%2f..%2fadmin", false)])
     try await Self.check(
       Self.settings("pathNormalization: {normalization: DECODE_AND_MERGE_SLASHES}") + Self.noAdmin,
       [.path("/%2Fadmin", false), .path("/x%2f..%2fadmin", false), .path("/admin%5cx", false), .path("/x%5C..%5Cadmin", false)])
   }
 
-  @Test func `E5: a host is one in any case and with a dot at its end, and its port is part of the rule`() async throws {
+  @Test func `E5: a host is one in any case, with a dot at its end and with any port`() async throws {
     func probe(_ authority: String, _ isAllowed: Bool) -> Probe { Probe(authority: authority, isAllowed: isAllowed) }
     func deny(_ hosts: String) -> String {
       ConfiguredMesh.policy("hosts", "action: DENY, rules: [{to: [{operation: {hosts: [\(hosts)]}}]}]", of: "reviews")
@@ -108,7 +108,7 @@ import Testing
     try await Self.check(
       deny("reviews"),
       [
-        probe("reviews", false), probe("REVIEWS", false), probe("Reviews.", false), probe("reviews:80", true),
+        probe("reviews", false), probe("REVIEWS", false), probe("Reviews.", false), probe("reviews:80", false),
         probe("reviews.default", true),
       ])
     try await Self.check(
@@ -116,7 +116,7 @@ import Testing
       [
         probe("reviews:80", false), probe("REVIEWS.:80", false), probe("reviews.DEFAULT", false),
         probe("reviews.default.:80", false),
-        probe("reviews", true),
+        probe("reviews", false),
       ])
   }
 

@@ -208,7 +208,8 @@ import Testing
     }
   }
 
-  @Test func `H2: a gateway adds whom it sees behind all that was claimed, in one field, and says itself how it was reached`()
+  @Test
+  func `H2: a gateway puts whom it sees in place of all that was claimed, in one field, and says itself how it was reached`()
     async throws
   {
     let (_, doors, _) = try await Doors.open { doors in
@@ -220,7 +221,7 @@ import Testing
       }
     }
     for (request, scheme) in zip(doors.plain.requests, ["http", "https"]) {
-      #expect(request.contains("x-forwarded-for: 1.1.1.1, 2.2.2.2, 3.3.3.3, 127.0.0.1\r\n"), "\(request)")
+      #expect(request.contains("x-forwarded-for: 127.0.0.1\r\n"), "\(request)")
       #expect(request.lowercased().times("x-forwarded-for:") == 1)
       #expect(request.lowercased().times("x-forwarded-proto:") == 1 && request.contains("x-forwarded-proto: \(scheme)\r\n"))
     }

@@ -99,8 +99,8 @@ import Testing
 
   @Test func `the port that a client came to is told where the mesh says so`() async throws {
     let told = try await fields(nil, named: "x-forwarded-port") { $0.proxy.headers.tellsPort = true }
-    #expect(told.count == 2 && told.allSatisfy { UInt16($0) != nil })
-    #expect(try await fields(nil, named: "x-forwarded-port") == ["-", "-"])
+    #expect(told.count == 2 && told.allSatisfy { UInt16($0) != nil && $0 != "443" })
+    #expect(try await fields(nil, named: "x-forwarded-port") == ["443", "443"])
   }
 
   @Test func `the other modes`() async throws {

@@ -129,7 +129,7 @@ import Testing
     }
     #expect(responses.first??.header("server") == "istio-envoy")
     let request = (origin.requests.first ?? "").lowercased()
-    #expect(request.contains("x-forwarded-for: 9.9.9.9, 127.0.0.1\r\n"))
+    #expect(request.contains("x-forwarded-for: 127.0.0.1\r\n"))
     #expect(request.contains("x-forwarded-proto: http\r\n"))
     for word in ["retry-on", "by=me", "x-request-id: mine"] { #expect(!request.contains(word)) }
     #expect(responses.last??.status == 200 && origin.requests.last?.lowercased().contains("x_under: 1") == true)

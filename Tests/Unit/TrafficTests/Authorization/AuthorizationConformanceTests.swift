@@ -12,19 +12,43 @@ import Testing
 /// Istio's own cases of AuthorizationPolicy, where their data is present.
 @Suite(.enabled(if: AuthorizationCases.folder != nil, "no conformance data (istio/security not found)"))
 struct AuthorizationConformanceTests {
-  @Test func `every case is decided as Istio's proxy decides it`() throws {
+  /// The cases that Istio allows, and that we refuse or have an authorizer check, by group and name. docs/reference/differences.md
+  /// says why.
+  private static let stricter: [[String]: String] = {
+    let refused = "deny by no rule"
+    var cases: [[String]: String] = [["TestAuthz_PathTemplating", "http /store//cart"]: refused]
+    for host in ["not-exact.com:8080", "x.not-suffix.com:8080"] {
+      cases[["http/allow-full-rule not hosts", "httpbin-1#0: host \"\(host)\""]] = refused
+    }
+    for group in ["http/allow-full-rule", "http/allow-path"] {
+      for (list, path) in [("paths", "//path/template"), ("not paths", "/NOT-EXACT"), ("not paths", "/not-prefix")] {
+        cases[["\(group) \(list)", "httpbin-1#0: path \"\(path)\""]] = refused
+      }
+    }
+    for (provider, outcome) in [("gRPC", "asked"), ("HTTP", "asked"), ("unknown", "denied")] {
+      for number in 1...2 {
+        cases[["http/custom-simple-http \(provider) provider", "httpbin-\(number)#0: path \"/HTTPBIN\(number)\""]] =
+          "\(outcome) by ns[foo]-policy[httpbin-\(number)]-rule[0]"
+      }
+    }
+    return cases
+  }()
+
+  @Test func `every case is decided as Istio's proxy decides it, or is listed as stricter`() throws {
+    var differing = 0
     var passed = 0
     var failed = 0
     for group in try AuthorizationCases.groups("authz") {
       let world = try AuthorizationCases.World(group)
       for item in group["cases"]?.array ?? [] {
         let problem = try world.problem(of: item)
-        #expect(problem == nil, "\(group.text("name")): \(item.text("name"))")
-        if problem == nil { passed += 1 } else { failed += 1 }
+        let listed: String? = Self.stricter[[group.text("name"), item.text("name")]]
+        #expect(problem == listed, "\(group.text("name")): \(item.text("name"))")
+        if problem != listed { failed += 1 } else if listed == nil { passed += 1 } else { differing += 1 }
       }
     }
-    print("SUITE authorization \(passed) \(failed) 0")
-    #expect(passed > 0)
+    print("SUITE authorization \(passed) \(failed) \(differing)")
+    #expect(passed > 0 && differing == Self.stricter.count)
   }
 
   /// The mesh's own calls are mutual TLS in every mode, so plaintext is what a mode is about here.

@@ -36,10 +36,10 @@ import Testing
       var policies = AccessPolicies().requests
       if random.chance(0.5) { policies.deny = AuthorizationRules((0..<5).map { _ in Self.rule(&random) }) }
       if random.chance(0.9) {
-        policies.allow = AuthorizationRules((0..<random.index(below: 12)).map { _ in Self.rule(&random) })
+        policies.allow = AuthorizationRules((0..<random.index(below: 12)).map { _ in Self.rule(&random) }, admits: true)
       }
       let authorizer = Authorizer(policies)
-      for path in Self.paths {
+      for path in Self.paths + ["/A", "/a/", "/a/..%2fb", "//a", "/d;x"] {
         let head = try #require(RequestHead(Array("GET".utf8), Array(path.utf8), authority: Array("a".utf8), [], bodyBytes: 0))
         guard authorizer.allowsByIndex(head, from: nil) else { continue }
         shortcuts += 1

@@ -192,7 +192,7 @@ import Testing
       let port = isRare(2) ? ":80" : ""
       var request = NaivePolicies.Call.Request(
         method: one(["GET", "POST", "PUT"]),
-        path: one(["/", "/a", "/a/", "/a/b", "/a/x/b", "/a/x/y/b", "/b", "/q/x/", "/a//b"]),
+        path: one(["/", "/a", "/a/", "/a/b", "/a/x/b", "/a/x/y/b", "/b", "/q/x/", "/a//b", "/A/B", "/a/b/"]),
         query: one(["", "?x=/a"]), host: one(["reviews", "REVIEWS", "reviews.", "reviews.local", "other"]) + port,
         fields: (0..<number(0...2)).map { _ in (one(["x-kind", "X-KIND"]), one(["one", "two", "", "one, two"])) })
       if isRare(2) {

@@ -41,6 +41,13 @@ struct NaivePolicies {
 
   /// - Parameter service: that is called, of the workload's namespace.
   func allows(_ call: Call, to service: String) -> Bool {
+    // Of the drawn paths, only those with two slashes have a second reading.
+    var merged = call
+    merged.request?.path.replace("//", with: "/")
+    return allowsAsRead(call, to: service) && allowsAsRead(merged, to: service)
+  }
+
+  private func allowsAsRead(_ call: Call, to service: String) -> Bool {
     let own = policies.filter { selects($0) }
     let ofService = policies.filter { concerns($0, service) }
     if (own + ofService).contains(where: { $0.spec.action == .deny && matches($0, call) }) { return false }
@@ -105,8 +112,19 @@ struct NaivePolicies {
     func matches(_ operation: AuthorizationPolicy.Operation) -> Bool {
       guard holds(operation.ports, [String(call.port)], ==) else { return false }
       guard let request = call.request else { return true }
-      return holds(operation.hosts, [host(request)]) { form($0.lowercased(), $1) }
-        && holds(operation.methods, [request.method], form) && holds(operation.paths, [request.path], path)
+      func name(_ host: String) -> String { String(host.lowercased().prefix { $0 != ":" }) }
+      let lower = request.path.lowercased()
+      let lenient = [lower, lower.hasSuffix("/") ? String(lower.dropLast()) : lower + "/"]
+      return holds(operation.methods, [request.method], form)
+        && holds(
+          operation.hosts, admits: { form($0.lowercased(), host(request)) }, keepsOut: { form(name($0), name(host(request))) })
+        && holds(
+          operation.paths, admits: { path($0, request.path) }, keepsOut: { value in lenient.contains { path(value, $0) } })
+    }
+
+    private func holds(_ values: AuthorizationPolicy.Values, admits: (String) -> Bool, keepsOut: (String) -> Bool) -> Bool {
+      (values.any.isEmpty || values.any.contains { isDenying ? keepsOut($0) : admits($0) })
+        && !values.none.contains { isDenying ? admits($0) : keepsOut($0) }
     }
 
     func matches(_ condition: AuthorizationPolicy.Condition) -> Bool {

@@ -157,7 +157,7 @@ import Testing
   }
 
   private static func draw(_ random: inout SeededGenerator) -> Seen {
-    let words = ["reviews", "v1", "7", "img.png", "2024.png", "a%20b", "", "ann@x.org", "*", "{x}", "\"", "on"]
+    let words = ["reviews", "v1", "7", "img.png", "2024.png", "a%20b", "", "ann@x.org", "*", "{x}", "\"", "on", "g%2Fp", ";x"]
     let path =
       "/"
       + (0..<Int.random(in: 0...10, using: &random)).compactMap { _ in words.randomElement(using: &random) }.joined(

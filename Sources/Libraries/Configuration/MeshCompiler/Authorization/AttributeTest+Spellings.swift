@@ -12,7 +12,8 @@ extension AttributeTest {
       default: values
       }
     }
-    return allows ? AttributeTest(attribute, any: any, none: widened(none)) : AttributeTest(attribute, any: widened(any), none: none)
+    return allows
+      ? AttributeTest(attribute, any: any, none: widened(none)) : AttributeTest(attribute, any: widened(any), none: none)
   }
 }
 
@@ -21,7 +22,8 @@ extension ValueMatch {
   fileprivate var withoutPort: ValueMatch? {
     func name(_ text: [UInt8]) -> [UInt8]? {
       guard let colon = text.lastIndex(of: ASCII.colon), colon > 0, text[(colon + 1)...].allSatisfy(ASCII.isDigit),
-        text[colon - 1] == ASCII.rightBracket || !text[..<colon].contains(where: { $0 == ASCII.colon || $0 == ASCII.leftBracket })
+        text[colon - 1] == ASCII.rightBracket
+          || !text[..<colon].contains(where: { $0 == ASCII.colon || $0 == ASCII.leftBracket })
       else { return nil }
       return Array(text[..<colon])
     }

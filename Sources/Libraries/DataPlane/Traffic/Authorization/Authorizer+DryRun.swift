@@ -22,7 +22,8 @@ extension Authorizer {
     withBytes(request) { bytes in
       for (number, policy) in policies.dryRun.enumerated() where policy.action == .deny || reachesAllow {
         let allows = policy.action == .allow
-        let rule = RuleEvaluation(facts: facts, request: request, allows: allows, reading: reading).firstMatch(in: policy.rules, bytes)
+        let rule = RuleEvaluation(facts: facts, request: request, allows: allows, reading: reading).firstMatch(
+          in: policy.rules, bytes)
         if allows {
           if result.allow?.rule == nil { result.allow = DryRunResult.Verdict(isAllowed: rule != nil, rule: rule) }
           if rule != nil { result.policies[number] = true }

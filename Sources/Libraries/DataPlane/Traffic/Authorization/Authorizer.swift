@@ -112,7 +112,9 @@ public final class Authorizer: Sendable {
   /// The rule for which a call is to be written into the audit log.
   public func audit(_ facts: PolicyAttributes, _ request: (some RequestView)?) -> Origin? {
     guard let rules = policies.audit else { return nil }
-    return withBytes(request) { RuleEvaluation(facts: facts, request: request, allows: false).firstMatchInAnyReading(in: rules, $0) }
+    return withBytes(request) {
+      RuleEvaluation(facts: facts, request: request, allows: false).firstMatchInAnyReading(in: rules, $0)
+    }
   }
 
   func withBytes<Result>(_ request: (some RequestView)?, _ body: (Span<UInt8>) -> Result) -> Result {

@@ -126,7 +126,8 @@ struct RuleEvaluation<Request: RequestView> {
     values.contains { if case .block(let block) = $0 { block.contains(address) } else { false } }
   }
 
-  private func hasPath(_ part: Range<Int>?, _ values: [ValueMatch], widely: Bool, withQuery: Bool, _ bytes: Span<UInt8>) -> Bool {
+  private func hasPath(_ part: Range<Int>?, _ values: [ValueMatch], widely: Bool, withQuery: Bool, _ bytes: Span<UInt8>) -> Bool
+  {
     guard let part else { return false }
     let sent = bytes.extracting(part)
     if let reading {
@@ -135,7 +136,9 @@ struct RuleEvaluation<Request: RequestView> {
       return false
     }
     guard widely else { return has(sent, values) }
-    for value in values where withQuery ? value.matchesLeniently(target: sent) : value.matchesLeniently(path: sent) { return true }
+    for value in values where withQuery ? value.matchesLeniently(target: sent) : value.matchesLeniently(path: sent) {
+      return true
+    }
     return false
   }
 

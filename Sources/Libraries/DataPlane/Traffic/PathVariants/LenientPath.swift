@@ -12,7 +12,9 @@ enum LenientPath {
   /// `/admin` starts with `/admin/`, since these servers answer both with one page.
   static func starts(_ path: Span<UInt8>, with text: Span<UInt8>, at offset: Int = 0) -> Bool {
     if path.count - offset >= text.count { return stands(text, in: path, at: offset) }
-    guard !path.isEmpty, path[path.count - 1] != ASCII.slash, countBeforeSlash(text) == path.count - offset else { return false }
+    guard !path.isEmpty, path[path.count - 1] != ASCII.slash, countBeforeSlash(text) == path.count - offset else {
+      return false
+    }
     return stands(text.extracting(droppingLast: 1), in: path, at: offset)
   }
 
