@@ -178,11 +178,11 @@ def test_no_listener_hands_a_logins_cookie_to_an_application(lab):
         assert [lab.get(port, "a.test", "/", COOKIE).received("cookie") for port in (ISTIO_PORT, API_PORT)] == [["theme=dark"]] * 2
 
 
-@pytest.mark.parametrize("name", ["x-forwarded-user", "remote_user"])
+@pytest.mark.parametrize("name", ["x-signed-user", "remote_user"])
 def test_no_client_sets_the_users_header_in_any_spelling_or_at_another_host(lab, name):
     objects = [DOOR, at_door("default/admin", under("/admin", to("site"))), at_door("default/rest", to("site")),
                api_gateway("default/edge", {"name": "all"}), http_route("default/b", "b.test", rule("/"), rule("/blog", "blog"))]
-    sent = dict.fromkeys(["X-Forwarded_User", "x.forwarded.user", "Remote-User", name], "forged")
+    sent = dict.fromkeys(["X-Signed_User", "x.signed.user", "Remote-User", name], "forged")
     folded = name.replace("_", "-")
     with lab.applied(*objects, *login("default/staff", target("VirtualService", "admin"), "boss", name)):
         assert lab.get(ISTIO_PORT, "a.test", "/admin", sent | password("boss")).received(folded) == ["boss"]

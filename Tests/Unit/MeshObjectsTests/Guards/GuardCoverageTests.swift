@@ -15,10 +15,10 @@ import Testing
       .kubernetesGateway, name, "gatewayClassName: \(`class`), listeners: [\(listeners.joined(separator: ", "))], \(more)")
   }
 
-  private static func mesh(_ more: String = "") -> String {
+  private static func mesh() -> String {
     """
     {apiVersion: v1, kind: ConfigMap, metadata: {name: istio, namespace: istio-system}, data: {mesh: '{extensionProviders: [\
-    {name: web, envoyExtAuthzHttp: {service: a, port: 1}}, {name: calls, envoyExtAuthzGrpc: {service: a, port: 1}}], \(more)}'}}
+    {name: web, envoyExtAuthzHttp: {service: a, port: 1}}, {name: calls, envoyExtAuthzGrpc: {service: a, port: 1}}]}'}}
     ---
 
     """

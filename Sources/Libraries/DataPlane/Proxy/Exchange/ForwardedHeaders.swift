@@ -1,4 +1,5 @@
 import HTTPCodec
+import Networking
 import Primitives
 
 /// The headers by which a gateway tells an application who its client is. Applications trust them because the gateway is their
