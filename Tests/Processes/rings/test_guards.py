@@ -73,6 +73,21 @@ def test_fault_injection_closes_no_neighbouring_path(lab, aborted, neighbour):
         assert [status(lab, path) for path in ("/api/x", "/API/x", "//api/x")] == [aborted, neighbour, neighbour]
 
 
+def test_a_policy_holds_in_every_reading_of_a_path_and_a_host(lab):
+    def policy(name, action, *operations):
+        rules = [{"to": [{"operation": operation} for operation in operations]}]
+        return made("AuthorizationPolicy", f"istio-system/{name}", {"selector": AT_GATEWAY, "action": action, "rules": rules})
+
+    closed = policy("closed", "DENY", {"paths": ["/public/admin/*"]}, {"hosts": ["b.test"]})
+    opened = policy("opened", "ALLOW", {"paths": ["/public/*", "*.css"]})
+    with lab.applied(DOOR, routes("default/a", ["a.test", "b.test"], ("default/door",), to("site")), closed, opened):
+        for path in ["/public//admin/a", "/public/admin;x/a", "/public/Admin/a", "/public/..%2fsecret", "/secret;.css"]:
+            explained = json.loads(lab.command("explain", "--gateway", "8080", f"http://a.test{path}", "-o", "json", check=False))
+            assert (status(lab, path), explained["explanation"]["verdict"]["status"]) == (403, 403), path
+        assert status(lab, "/public/a", host="b.test:8081") == 403
+        assert lab.get(ISTIO_PORT, "a.test", "/public/group%2Fproject").echo["path"] == "/public/group%2Fproject"
+
+
 def test_the_edge_profile_leaves_no_way_by_slashes_past_a_gateways_policy(lab):
     closed = made("AuthorizationPolicy", "istio-system/closed", {"selector": AT_GATEWAY, "action": "DENY", "rules": [{"to": [{"operation": {"paths": ["/admin*"]}}]}]})
     with lab.applied(DOOR, at_door("default/a", to("site")), closed, mesh_config({"defaultConfig": {"connectionSettings": {"profile": "EDGE"}}})):
@@ -163,11 +178,11 @@ def test_no_listener_hands_a_logins_cookie_to_an_application(lab):
         assert [lab.get(port, "a.test", "/", COOKIE).received("cookie") for port in (ISTIO_PORT, API_PORT)] == [["theme=dark"]] * 2
 
 
-@pytest.mark.parametrize("name", ["x-forwarded-user", "remote_user"])
+@pytest.mark.parametrize("name", ["x-signed-user", "remote_user"])
 def test_no_client_sets_the_users_header_in_any_spelling_or_at_another_host(lab, name):
     objects = [DOOR, at_door("default/admin", under("/admin", to("site"))), at_door("default/rest", to("site")),
                api_gateway("default/edge", {"name": "all"}), http_route("default/b", "b.test", rule("/"), rule("/blog", "blog"))]
-    sent = dict.fromkeys(["X-Forwarded_User", "x.forwarded.user", "Remote-User", name], "forged")
+    sent = dict.fromkeys(["X-Signed_User", "x.signed.user", "Remote-User", name], "forged")
     folded = name.replace("_", "-")
     with lab.applied(*objects, *login("default/staff", target("VirtualService", "admin"), "boss", name)):
         assert lab.get(ISTIO_PORT, "a.test", "/admin", sent | password("boss")).received(folded) == ["boss"]
