@@ -231,8 +231,7 @@ public distributed actor ConfigActor: MeshActor {
     .withinQuotas(change, state, configuration)
     .checkingLogins(change, state, configuration, cluster)
     guard let gatewayChange = GatewayChange(of: decision, configuration, settings, cluster.secrets) else { return decision }
-    let isDeletion = if case .delete = change.operation { true } else { false }
-    let accessReview = GatewayReview(of: gatewayChange, refusesLostLogins: isDeletion) { gatewayDryRun() }
+    let accessReview = GatewayReview(of: gatewayChange, by: change.operation) { gatewayDryRun() }
     let portReview = GatewayPortReview(of: gatewayChange, sites: settings.gatewaySites) { gatewayDryRun() }
     return decision.adding((accessReview?.findings ?? []) + (portReview?.findings ?? []), to: change)
   }

@@ -15,19 +15,18 @@ struct GatewayReview {
   private let versions: [GatewayVersions]?
   private let hosts: [String]
   private let change: GatewayChange
-  /// Whether it is an error, instead of a warning, if the change takes a page out from behind a login that it does not edit.
-  private let refusesLostLogins: Bool
+  private let operation: ConfigChange.Operation
   /// Whether a SecurityPolicy of the affected hosts remains after the change.
   private let keepsLogins: Bool
 
   /// Nil for a change that can neither remove access control from a gateway nor give it a certificate.
-  init?(of change: GatewayChange, refusesLostLogins: Bool, dryRun: () -> GatewayDryRun?) {
+  init?(of change: GatewayChange, by operation: ConfigChange.Operation, dryRun: () -> GatewayDryRun?) {
     guard (change.related.map(\.object) + change.changed).contains(where: GatewayObjects.mayGuard) else { return nil }
     versions = dryRun()?.versions(of: change.related, writing: change.written, deleting: change.deleted)
     // If only Secrets change, compare no hosts: a listener's host names do not depend on its certificate.
     hosts = change.changed.allSatisfy { $0.key.kind == .secret } ? [] : Array(change.hosts)
     self.change = change
-    self.refusesLostLogins = refusesLostLogins
+    self.operation = operation
     let gone = Set(change.deleted)
     keepsLogins = change.related.contains { $0.key.kind == .securityPolicy && !gone.contains($0.key) }
   }
@@ -49,7 +48,9 @@ struct GatewayReview {
         findings.prefix(Self.gainsShownMax) + [Finding(severity: .info, code: Finding.Code.widenedAccess, reason: reason)]
     }
     if comparison.isComplete { return findings }
-    let mayLoseLogin = refusesLostLogins && keepsLogins && change.changed.contains { $0.key.kind != .securityPolicy }
+    // Refusing to write would keep a host name with too many routes from ever being mended.
+    let isDeletion: Bool = if case .delete = operation { true } else { false }
+    let mayLoseLogin = isDeletion && keepsLogins && change.changed.contains { $0.key.kind != .securityPolicy }
     return findings + [
       unfinished(mayLoseLogin ? .error : .warning, "there are too many host names, routes or policies to compare")
     ]
@@ -58,7 +59,7 @@ struct GatewayReview {
   /// Reports pages that more clients can reach after the change; nil if they lose no access control that its author may see.
   ///
   /// A loss is intended if the change edits the lost control's own object, or puts an edited login in place of a lost one.
-  /// Intended losses give a note. Any other gives a warning, or an error for a login if `refusesLostLogins` is set.
+  /// Intended losses give a note. Any other gives a warning, or an error for a login.
   ///
   /// - Parameter edited: the descriptions of the changed objects' keys.
   private func finding(for gain: GatewayComparison.Gain, edited: Set<String>) -> Finding? {
@@ -74,16 +75,34 @@ struct GatewayReview {
     let unintended = otherLosses.filter { !edited.contains($0.owner) && !(setsLogin && $0.kind == .login) }
     let lacking = unintended.isEmpty ? "" : ", without " + unintended.map(\.words).joined(separator: " and ")
     let audience = change.teams.contains(first.namespace) ? "more clients" : gain.audience
-    if refusesLostLogins, let login = unintended.first(where: { $0.kind == .login }) {
+    // A team's login never blocks the change of another namespace.
+    let lostLogin = unintended.first { loss in
+      loss.kind == .login && (!change.teams.contains(loss.namespace) || change.changed.contains { $0.key.namespace == loss.namespace })
+    }
+    if let lostLogin, let remedy = remedy(forLossOf: lostLogin.owner, in: gain) {
       return Finding(
         severity: .error, code: Finding.Code.widenedAccess, reason: "this would open \(gain.pages) to \(audience)\(lacking)",
-        hint: "if that is meant, delete \(login.owner) too, or first")
+        hint: remedy)
     }
     let hint: String? =
       unintended.isEmpty ? nil : "if that is not meant, give the route that takes these requests the same access control"
     return Finding(
       severity: unintended.isEmpty ? .info : .warning, code: Finding.Code.widenedAccess,
       reason: "this opens \(gain.pages) to \(audience)\(lacking)", hint: hint)
+  }
+
+  /// What to do instead of taking pages out from behind a login; nil if the change may do that.
+  private func remedy(forLossOf login: String, in gain: GatewayComparison.Gain) -> String? {
+    switch operation {
+    case .rollBack: return nil
+    case .delete: return "if that is meant, delete \(login) too, or first"
+    case .apply:
+      // kubectl writes one object at a time, so the route's own policy may have come first.
+      let routes: [ObjectKey] = change.related.first { $0.key.description == gain.login }?.object.routesOfLogin ?? []
+      if change.written.contains(where: { routes.contains($0.key) }) { return nil }
+      return "add the route that takes these requests to the targetRefs of \(login); if they are meant to be public, "
+        + "give the route a SecurityPolicy without a method, in the same change or first"
+    }
   }
 
   /// Names what the edited ALLOW policies admit beyond the earlier rules.

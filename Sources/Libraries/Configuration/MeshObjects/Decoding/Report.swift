@@ -60,8 +60,21 @@ struct Report {
     info(path, "\(path.name?.prefix(120) ?? "") has no effect here", code: Finding.Code.notEnforced)
   }
 
-  mutating func dropped(_ path: FieldPath, _ reason: String, hint: String) {
-    warning(path, "an access control is dropped: \(reason)", hint: hint, code: Finding.Code.droppedGuard)
+  /// Warns of a restriction that has no effect. `GuardAdmission` refuses the object if it is new or changed, unless it is
+  /// annotated as enforced elsewhere. A full report takes it too, so that other warnings cannot hide it.
+  mutating func refuseNew(_ path: FieldPath, _ reason: String, hint: String?, code: String, waivedBy namespace: String? = nil) {
+    var finding = Finding(
+      severity: .warning, code: code, source: source, position: document.position(of: path), object: object, path: path,
+      reason: reason, hint: hint)
+    finding.sparesStored = !UnenforcedGuard.isWaived(in: DocumentTree(document))
+    finding.waivingNamespace = namespace
+    findings.append(finding)
+  }
+
+  mutating func dropped(_ path: FieldPath, _ reason: String, hint: String, isRefused: Bool) {
+    let text: String = "an access control is dropped: \(reason)"
+    guard isRefused else { return warning(path, text, hint: hint, code: Finding.Code.droppedGuard) }
+    refuseNew(path, text, hint: "\(hint); \(UnenforcedGuard.waiverHint)", code: Finding.Code.droppedGuard)
   }
 
   /// Reports an access control that the mesh cannot enforce, even if the report is full, so warnings cannot hide it.

@@ -14,6 +14,7 @@ struct HostPolicyPlan {
   private let host: String
   private let objects: [ObjectKey: MeshObject]
   private var options: HostOptions { exposure.options }
+  private var admitsEverybody: Bool { options.users?.contains("*") == true }
 
   init(_ exposure: Exposure, host: String, among objects: [ObjectKey: MeshObject]) {
     self.exposure = exposure
@@ -26,9 +27,12 @@ struct HostPolicyPlan {
     let login: YAMLNode? = self.login()
     let hasProvider: Bool = ([login].compactMap(\.self) + others.map(\.tree)).contains { $0["spec"]?["oidc"] != nil }
     let users: YAMLNode? = self.users(hasProvider: hasProvider)
-    if options.provider != nil, users == nil {
-      remarks.append(
-        "every user of \(options.provider ?? "") can log in to \(host); restrict that with --allow-user or --allow-group")
+    let storedProvider: String? = DocumentTree(stored(.login))["spec"]["oidc"]["provider"]["issuer"].text
+    let admitsMore: Bool = stored(.users) != nil || (options.provider != nil && options.provider != storedProvider)
+    if hasProvider, users == nil, admitsMore, !admitsEverybody {
+      refusals.append(
+        "every user of \(options.provider ?? storedProvider ?? "the provider") could log in to \(host); "
+          + "name the users with --allow-user or --allow-group, or admit them all with --allow-user '*'")
     }
     plan(.login, login)
     plan(.users, users)
@@ -139,7 +143,7 @@ struct HostPolicyPlan {
 
   // MARK: Who is admitted
 
-  /// The DENY policy for everyone who is neither an allowed user nor in an allowed group. Nil if there is no such list.
+  /// The DENY policy for everyone who is neither an allowed user nor in an allowed group. Nil if all users are admitted.
   private mutating func users(hasProvider: Bool) -> YAMLNode? {
     let setsList: Bool = options.users != nil || options.groups != nil
     let removesList: Bool = !options.removed.isDisjoint(with: [.allowUser, .allowGroup])
@@ -150,8 +154,9 @@ struct HostPolicyPlan {
     let groups: [String] = options.groups ?? HostPolicy.admitted(by: "groups", in: kept(.users, unless: .allowGroup))
     if users.isEmpty, groups.isEmpty { return nil }
     if !hasProvider { refusals.append("--allow-user and --allow-group need a --login at \(host)") }
+    if admitsEverybody { return nil }
     for user in options.users ?? [] where user.hasPrefix("@") || user.dropFirst().dropLast().contains("*") {
-      remarks.append("--allow-user \(user) admits nobody; write an address, or *@DOMAIN for each domain")
+      refusals.append("--allow-user \(user) admits nobody; write an address, or *@DOMAIN for each domain")
     }
     // Warn about what looks like a comma-separated list. LDAP group names also contain commas, but have `=` too.
     for group in options.groups ?? [] where group.contains(",") && !group.contains("=") {

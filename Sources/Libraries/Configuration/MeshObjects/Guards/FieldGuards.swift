@@ -28,7 +28,7 @@ enum FieldGuards {
     return isAboutClients && !isSwitchedOff
   }
 
-  /// Warns about client certificate checks that never take effect. They are not errors, since Istio accepts them too.
+  /// Reports client certificate checks that never take effect.
   static func noteClientChecks(of spec: MeshObject.Spec, into report: inout Report) {
     switch spec {
     case .gateway(let gateway):
@@ -39,7 +39,7 @@ enum FieldGuards {
         guard listsAllowedClients, !asksForCertificate else { continue }
         report.dropped(
           (.spec / "servers")[index] / "tls", "mode \(tls.mode.rawValue) asks clients for no certificate, so none is checked",
-          hint: "write mode: MUTUAL")
+          hint: "write mode: MUTUAL, or remove the list of clients", isRefused: true)
       }
     case .kubernetesGateway(let gateway):
       for (index, listener) in gateway.listeners.enumerated() {
@@ -48,13 +48,13 @@ enum FieldGuards {
         guard terminatesTLS, hasClientValidation else { continue }
         report.dropped(
           (.spec / "listeners")[index] / "protocol", "tls.frontend holds for HTTPS listeners only",
-          hint: "write a Gateway of Istio with mode: MUTUAL")
+          hint: "write a Gateway of Istio with mode: MUTUAL", isRefused: true)
       }
     default: break
     }
   }
 
-  /// Warns about other controllers' annotations that restrict no access, or restrict it only in the operator's own network.
+  /// Reports other controllers' annotations that restrict no access, or restrict it only in the operator's own network.
   static func noteAnnotations(in document: DocumentTree, _ spec: MeshObject.Spec, into report: inout Report) {
     let annotations = document["metadata"]["annotations"]
     switch spec {
@@ -65,14 +65,14 @@ enum FieldGuards {
     default: return
     }
     for (key, value) in annotations.entries where AnnotationGuards.asksForPrivateAddress(key, value.text ?? "") {
-      notePrivateAddress(at: .annotations / key, into: &report)
+      notePrivateAddress(at: .annotations / key, isRefused: true, into: &report)
     }
   }
 
-  static func notePrivateAddress(at path: FieldPath, into report: inout Report) {
+  static func notePrivateAddress(at path: FieldPath, isRefused: Bool = false, into report: inout Report) {
     report.dropped(
       path,
       "there is no private load balancer, and gateways listen at the addresses of their nodes unless they have their own (gateway add --address)",
-      hint: "write \(UnenforcedGuard.Replacement.addresses.rawValue)")
+      hint: "write \(UnenforcedGuard.Replacement.addresses.rawValue)", isRefused: isRefused)
   }
 }

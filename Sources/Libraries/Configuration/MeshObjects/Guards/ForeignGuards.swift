@@ -57,26 +57,37 @@ public enum ForeignGuards {
     kind.hasSuffix("NetworkPolicy") || (group == "k8s.ovn.org" && kind == "EgressFirewall") || kind == "SecurityGroupPolicy"
   }
 
-  /// Returns the warning for a stored network policy, unless it is annotated as enforced elsewhere.
+  /// Says what a network policy would leave open, unless it is annotated as enforced elsewhere.
   package static func dropped(group: String, kind: String, json: @autoclosure () -> [UInt8]) -> String? {
     guard filtersPackets(group: group, kind: kind),
       !UnenforcedGuard.isWaived(in: DocumentTree(YAMLParser.parse(json()).documents.first))
     else { return nil }
-    return "\(droppedReason(kind)); \(droppedHint)"
+    return "\(droppedReason(kind)); \(droppedHint(kind))"
   }
+
+  /// Whether a kind of network policy holds in one namespace, by the names that the network plug-ins give to the other kinds.
+  private static func isNamespaced(_ kind: String) -> Bool { !["Global", "Cluster", "Admin"].contains(where: kind.contains) }
 
   private static func droppedReason(_ kind: String) -> String {
     "an access control is dropped: no \(kind.prefix(80)) is enforced here, so that what it forbids stays possible"
   }
-  private static let droppedHint =
-    "write an AuthorizationPolicy for callers, and a Sidecar with outboundTrafficPolicy for calls that leave"
+
+  private static func droppedHint(_ kind: String) -> String {
+    "write an AuthorizationPolicy for callers, and a Sidecar with outboundTrafficPolicy for calls that leave; "
+      + UnenforcedGuard.waiverHint + (isNamespaced(kind) ? " to it or to its Namespace" : "")
+  }
 
   /// Reports a third-party document that restricts access. Returns false if it does not restrict access.
-  static func check(_ document: DocumentTree, apiVersion: String, kind: String, into report: inout Report) -> Bool {
+  static func check(
+    _ document: DocumentTree, apiVersion: String, kind: String, defaultNamespace: String, into report: inout Report
+  ) -> Bool {
     let group = apiVersion.contains("/") ? String(apiVersion.prefix { $0 != "/" }) : ""
     if UnenforcedGuard.isWaived(in: document) { return false }
     if filtersPackets(group: group, kind: kind) {
-      report.warning(.root / "kind", droppedReason(kind), hint: droppedHint, code: Finding.Code.droppedGuard)
+      let namespace: String = document["metadata"]["namespace"].text ?? defaultNamespace
+      report.refuseNew(
+        .root / "kind", droppedReason(kind), hint: droppedHint(kind), code: Finding.Code.droppedGuard,
+        waivedBy: isNamespaced(kind) ? namespace : nil)
       return true
     }
     guard let found = unenforced(group: group, kind: kind, document["spec"]) else { return false }

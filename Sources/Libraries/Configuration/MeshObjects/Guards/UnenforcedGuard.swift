@@ -7,7 +7,8 @@ public struct UnenforcedGuard: Hashable, Sendable, CustomStringConvertible {
   let replacement: Replacement
 
   /// Setting this annotation to `true` declares that something outside the mesh enforces the object's access controls.
-  static let waiver = "mesh-node.io/enforced-elsewhere"
+  package static let waiver = "mesh-node.io/enforced-elsewhere"
+  static let waiverHint: String = "where something else enforces it, add the annotation \(waiver): \"true\""
 
   /// The supported configuration that achieves the same effect in this mesh.
   enum Replacement: String, Sendable {
@@ -36,9 +37,7 @@ public struct UnenforcedGuard: Hashable, Sendable, CustomStringConvertible {
 
   var reason: String { "\(subject) restricts access, and is not enforced here" }
 
-  var hint: String {
-    "write \(replacement.rawValue) instead; where something else enforces it, add the annotation \(Self.waiver): \"true\""
-  }
+  var hint: String { "write \(replacement.rawValue) instead; \(Self.waiverHint)" }
 
   public var description: String { "\(reason); \(hint)" }
 

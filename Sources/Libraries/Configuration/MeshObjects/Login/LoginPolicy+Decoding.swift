@@ -16,9 +16,9 @@ extension LoginPolicy: FieldDecodable {
     for other in Self.otherGuards where fields.has(other.field) { hasOtherGuards = true }
     // Null counts as absent, and a policy without an authentication method would leave its targets unprotected.
     for method in ["oidc", "basicAuth", "apiKeyAuth"] where !hasMethod && fields.hasForeign(method) && !fields.has(method) {
-      fields.report.warning(
+      fields.report.refuseNew(
         fields.path / method, "it is empty, so the policy asks for no login",
-        hint: "fill it in, or leave it out to open the targets")
+        hint: "fill it in, or leave it out to open the targets", code: Finding.Code.schemaWarning)
     }
     if fields.has("mergeType") {
       fields.error(

@@ -69,3 +69,13 @@ enum LoginPolicyLimits {
   /// The longest lifetime, 400 days, which is the most that browsers allow for a cookie.
   static let lifetimeSecondsMax: UInt64 = 400 * 86_400
 }
+
+extension MeshObject {
+  /// The routes that a SecurityPolicy names, and whose login it therefore sets or waives.
+  package var routesOfLogin: [ObjectKey] {
+    guard case .securityPolicy(let policy) = spec else { return [] }
+    return policy.targets.filter { [.httpRoute, .grpcRoute, .virtualService].contains($0.kind) }.map {
+      ObjectKey(kind: $0.kind, namespace: key.namespace, name: $0.name)
+    }
+  }
+}

@@ -78,6 +78,15 @@ public struct ChangeSet: Sendable {
     findings = GuardAdmission.findings(findings, of: objects) { key in classes.first { $0.key == key } }
   }
 
+  /// The findings with the severities that `apply` gives them over the `stored` objects.
+  public func findings(over stored: [MeshObject]) -> [Finding] {
+    let before: [ObjectKey: MeshObject] = Dictionary(stored.map { ($0.key, $0) }) { first, _ in first }
+    let after: [ObjectKey: MeshObject] = before.merging(objects.map { ($0.key, $0) }) { $1 }
+    return GuardAdmission.findings(
+      GuardAdmission.findings(findings, of: objects) { after[$0] },
+      sparing: GuardAdmission.unchanged(among: objects) { before[$0] })
+  }
+
   /// Creates a change set from one already parsed document.
   init(_ document: YAMLNode, source: String, defaultNamespace: String) {
     var decoder = DocumentDecoder(source: source, defaultNamespace: defaultNamespace)
@@ -139,14 +148,14 @@ public struct ChangeSet: Sendable {
     if case .object(let object) = decoder.decode(map) { add(object, map, document.source) }
   }
 
-  /// Keeps every error, and warnings and remarks up to their limit.
+  /// Keeps every finding that may refuse the change, and warnings and remarks up to their limit.
   private mutating func keep(_ more: [Finding]) {
     for finding in more {
       if finding.listsUnreadKeys {
         // A chart has these on every object, and they must not crowd out a warning.
         unreadKeyLists += 1
         if unreadKeyLists > ConfigLimits.remarksMax { continue }
-      } else if finding.severity != .error {
+      } else if finding.severity != .error, !finding.sparesStored {
         remarks += 1
         if remarks == ConfigLimits.remarksMax {
           findings.append(

@@ -28,8 +28,10 @@ public struct Finding: Hashable, Sendable, CustomStringConvertible {
   public var hint: String?
   /// The hosts whose traffic the finding affects, if any, in lower case.
   public var hosts: [String] = []
-  /// The error comes from a rule newer than some stored objects, which can still be re-applied unchanged or deleted.
+  /// The rule is newer than some stored objects. It refuses a new or changed object, and only warns of an unchanged one.
   public var sparesStored = false
+  /// The namespace whose annotation can declare that something else enforces the object.
+  var waivingNamespace: String?
   /// The Gateway or ListenerSet that loses a listener by the change.
   public var displaced: ObjectKey?
 

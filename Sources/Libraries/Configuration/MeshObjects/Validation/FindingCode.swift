@@ -76,7 +76,7 @@ extension Finding {
     package static let irreversible: String = "MESH0007"
     /// A part of an object restricts access, and the mesh does not enforce it.
     public static let unenforcedGuard: String = "MESH0010"
-    /// The mesh ignores a network restriction, such as a NetworkPolicy.
+    /// The mesh would ignore a network restriction, such as a NetworkPolicy.
     package static let droppedGuard: String = "MESH0011"
     package static let sharedGatewayPort: String = "MESH0012"
     static let foreignAlias: String = "MESH0013"

@@ -53,6 +53,9 @@ public struct Plan: Sendable {
     let copied = CopiedLabels(settings.gatewaySites, before: state)
     let replaced = changeSet.objects.compactMap { state[$0.key] }
     let broken = BrokenReferences(excess.isEmpty ? planned : [], before: state, settings)
+    let unchanged = GuardAdmission.unchanged(among: planned.map(\.object)) { state[$0]?.object }
+    // An unchanged access control counts as stored, so that the rest of the change cannot open a gap in it.
+    let changed = planned.map(\.key).filter { !unchanged.contains($0) || !GuardCoverage.guardKinds.contains($0.kind) }
     var gaps: [GuardGap] = []
     // `copied`, `replaced` and `broken` have noted the state before the change. The checks below see the state after it.
     let ofChange: [Finding] = state.trying(changeSet.objects) { next in
@@ -60,17 +63,22 @@ public struct Plan: Sendable {
         GuardAdmission.findings(changeSet.findings, of: changeSet.objects) { next[$0]?.object }
         + GuardAdmission.adopted(by: planned, in: next)
       // Stop if the change exceeds the budget: cross-object rules do work for each pair of items.
-      guard excess.isEmpty else { return GuardAdmission.findings(documentFindings, of: planned) + redactionErrors + excess }
+      guard excess.isEmpty else { return GuardAdmission.findings(documentFindings, sparing: unchanged) + redactionErrors + excess }
       let found =
-        GuardAdmission.findings(documentFindings, of: planned) + redactionErrors
-        + ReferenceRules.check(changeSet, in: next, settings: settings)
+        GuardAdmission.findings(
+          documentFindings + redactionErrors + ReferenceRules.check(changeSet, in: next, settings: settings), sparing: unchanged)
         + TeamRules.findings(of: changeSet.objects, replacing: replaced, in: next, settings) { changeSet.places[$0] }
-      gaps = GuardCoverage.gaps(ofGuardsBeside: planned.map(\.key), in: next, settings)
+      gaps = GuardCoverage.gaps(ofGuardsBeside: changed, in: next, settings)
       let analyzed = ChangeAnalysis(changeSet, in: next, settings: settings).findings(besides: found)
       let all = found + copied.findings(after: changeSet, in: next) + analyzed + broken.findings(after: next)
       return TeamRules.withoutOthersNames(all, of: changeSet.objects, in: next, settings)
     }
-    findings = ofChange + GuardCoverage(state, settings: settings).findings(ofNew: gaps)
+    // A team's access control never blocks the change of another namespace.
+    let opened: [Finding] = GuardCoverage(state, settings: settings).findings(ofNew: gaps) { key in
+      !settings.teams.contains(key.namespace) || changed.contains { $0.namespace == key.namespace }
+    }
+    let told: Set<[String]> = Set(opened.map { [$0.object, $0.reason] })
+    findings = ofChange.filter { !told.contains([$0.object, $0.reason]) } + opened
   }
 
   /// Plans to delete `keys`; a key that does not exist is an error, and so is one that others still need.
@@ -98,7 +106,7 @@ public struct Plan: Sendable {
       gaps = GuardCoverage.gaps(ofGuardsBeside: keys, in: next, settings)
       return broken.findings(after: next)
     }
-    self.findings = findings + GuardCoverage(state, settings: settings).findings(ofNew: gaps)
+    self.findings = findings + GuardCoverage(state, settings: settings).findings(ofNew: gaps) { _ in false }
   }
 }
 

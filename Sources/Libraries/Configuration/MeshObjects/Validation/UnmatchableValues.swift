@@ -6,13 +6,18 @@ enum UnmatchableValues {
   private typealias Mistake = (reason: String, hint: String)
 
   static func check(_ policy: AuthorizationPolicy, namespace: String, into report: inout Report) {
+    let lists: [AuthorizationPolicy.ValueList] = policy.valueLists
     var count: Int = 0
-    for list in policy.valueLists {
+    // The refusals come first, so that the limit cannot hide them.
+    for list in lists.filter(policy.keepsOut) + lists.filter({ !policy.keepsOut(by: $0) }) {
       for (index, value) in list.values.enumerated() where !value.isEmpty && value != "*" {
         guard let mistake = mistake(in: value, of: list.attribute, namespace: namespace) else { continue }
-        report.warning(
-          list.path[index], "'\(value.prefix(120))' never matches: \(mistake.reason)", hint: mistake.hint,
-          code: Finding.Code.neverMatches)
+        let reason: String = "'\(value.prefix(120))' never matches: \(mistake.reason)"
+        if policy.keepsOut(by: list) {
+          report.refuseNew(list.path[index], reason, hint: mistake.hint, code: Finding.Code.neverMatches)
+        } else {
+          report.warning(list.path[index], reason, hint: mistake.hint, code: Finding.Code.neverMatches)
+        }
         count += 1
         if count == ConfigLimits.unmatchableValuesMax { return }
       }

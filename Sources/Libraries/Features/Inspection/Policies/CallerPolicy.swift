@@ -25,12 +25,21 @@ public struct CallerPolicy: Sendable {
     rules = []
   }
 
+  /// A policy without rules for the calls to a ServiceEntry, whose servers have no labels to select.
+  public init(namespace: String, serviceEntry name: String) {
+    self.init(namespace: namespace, selecting: nil)
+    object["metadata"] = .object(["name": .string(Self.name(for: name)), "namespace": .string(namespace)])
+    spec["targetRefs"] = .array([
+      .object(["group": .string("networking.istio.io"), "kind": .string("ServiceEntry"), "name": .string(name)])
+    ])
+  }
+
   /// Takes over a stored policy with its rules. Returns false if it has another action or target, since a rule would then mean
   /// something else.
   public mutating func adopt(_ stored: JSONValue) -> Bool {
     guard case .object(let fields) = stored, case .object(let written)? = fields["spec"],
       (written["action"] ?? .string("ALLOW")) == spec["action"], written["selector"] == spec["selector"],
-      written["targetRef"] == nil, written["targetRefs"] == nil
+      written["targetRef"] == nil, written["targetRefs"] == spec["targetRefs"]
     else { return false }
     object = fields
     spec = written

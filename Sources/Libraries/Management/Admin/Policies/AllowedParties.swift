@@ -1,28 +1,42 @@
 import AdminProtocol
 import Capture
+import Consensus
 import Inspection
+import MeshObjects
 import Primitives
 import SnapshotModel
 
-/// The application that `allow` writes a policy for.
+/// The application or ServiceEntry that `allow` writes a policy for.
 struct AllowTarget {
+  enum Selection: Equatable {
+    case namespace
+    case label(key: String, value: String)
+    case serviceEntry(String)
+  }
+
   let namespace: String
-  /// Nil for the whole namespace.
-  let label: (key: String, value: String)?
-  /// Empty for an application that does not run.
-  let workloads: [WorkloadFacts]
+  let selection: Selection
+  /// Empty for a ServiceEntry, and for an application that does not run.
+  private(set) var workloads: [WorkloadFacts] = []
   /// The ports on which the workloads are called through services.
-  let ports: Set<UInt16>
+  private(set) var ports: Set<UInt16> = []
 
-  var name: String { label?.value ?? "namespace \(namespace)" }
-  var policyName: String { CallerPolicy.name(for: label?.value) }
+  /// The label's value or the ServiceEntry's name; nil for the whole namespace.
+  var application: String? {
+    switch selection {
+    case .namespace: nil
+    case .label(_, let name), .serviceEntry(let name): name
+    }
+  }
+  var isServiceEntry: Bool { if case .serviceEntry = selection { true } else { false } }
+  var name: String { application ?? "namespace \(namespace)" }
+  var policyName: String { CallerPolicy.name(for: application) }
 
-  /// - Parameter text: `db`, `shop/db`, or `AllowRequest.everywhere`.
-  init(_ text: String, in defaultNamespace: String, _ snapshot: MeshSnapshot) throws(AdminFailure) {
+  /// - Parameter text: `db`, `shop/db`, `partner.example`, or `AllowRequest.everywhere`.
+  init(_ text: String, in defaultNamespace: String, _ snapshot: MeshSnapshot, _ control: ControlState) throws(AdminFailure) {
     if text == AllowRequest.everywhere {
       namespace = defaultNamespace
-      label = nil
-      ports = []
+      selection = .namespace
       workloads = snapshot.workloads.ofThisSite.filter {
         $0.namespace == defaultNamespace && !$0.isGateway && $0.service != nil
       }
@@ -31,19 +45,11 @@ struct AllowTarget {
     }
     let parts = text.split(separator: "/", maxSplits: 1).map(String.init)
     let (namespace, name) = parts.count == 2 ? (parts[0], parts[1]) : (defaultNamespace, text)
+    self.namespace = namespace
     let found = snapshot.workloads(named: name, in: namespace)
     guard let first = found.first else {
-      if snapshot.hasName(name, in: namespace) || !AttachedUnit.accounts(of: name, in: namespace).isEmpty {
-        self.namespace = namespace
-        label = ("app", name)
-        workloads = []
-        ports = []
-        return
-      }
-      throw AdminFailure(
-        code: .notFound,
-        message: "no workload of '\(name)' runs in namespace \(namespace)"
-          + (snapshot.suggestion(for: name) ?? "; mesh-node services lists those that do"))
+      selection = try Self.selection(withoutWorkloads: name, in: namespace, snapshot, control)
+      return
     }
     let key = PolicyAdvisor.selectingLabels.first { key in
       first.labels[key] != nil && found.allSatisfy { $0.labels[key] == first.labels[key] }
@@ -51,12 +57,55 @@ struct AllowTarget {
     guard let key, let value = first.labels[key] else {
       throw AdminFailure.invalid("the workloads of '\(name)' share no label 'app' to select them by: name each application")
     }
-    let selected = snapshot.workloads.ofThisSite.filter { $0.namespace == namespace && $0.labels[key] == value }
-    self.namespace = namespace
-    label = (key, value)
-    workloads = selected
+    selection = .label(key: key, value: value)
+    workloads = snapshot.workloads.ofThisSite.filter { $0.namespace == namespace && $0.labels[key] == value }
     ports = Set(
       snapshot.endpoints { $0.namespace == namespace && [name, value].contains($0.name) }.map(\.port))
+  }
+
+  /// A name without workloads is not always that of a stopped application, and a policy for its label would then guard nothing.
+  private static func selection(withoutWorkloads name: String, in namespace: String, _ snapshot: MeshSnapshot, _ control: ControlState)
+    throws(AdminFailure) -> Selection
+  {
+    let stored: [MeshObject] = control.objects.compactMap { key, record in
+      let isWanted: Bool = key.kind == ObjectKind.serviceEntry.rawValue || (key.kind == ObjectKind.service.rawValue && key.name == name)
+      return key.namespace == namespace && isWanted ? try? MeshObject.decode(canonical: record.bytes) : nil
+    }
+    var entries: [String: [String]] = [:]
+    for object in stored {
+      if case .service(let service) = object.spec, let selection = try selection(of: service, object.key, snapshot) { return selection }
+      if case .serviceEntry(let entry) = object.spec { entries[object.key.name] = entry.hosts.map { $0.lowercased() } }
+    }
+    let defining: [String] = entries.filter { $0.value.contains(name.lowercased()) }.keys.sorted()
+    if let entry = defining.first {
+      // A policy holds for all host names of its entry, and for no other entry.
+      guard defining.count == 1, entries[entry]?.count == 1 || entry == name else {
+        throw AdminFailure.invalid(
+          "a policy holds for a whole ServiceEntry, and none stands for just \(name); "
+            + "name the ServiceEntry instead: \(defining.joined(separator: ", "))")
+      }
+      return .serviceEntry(entry)
+    }
+    if snapshot.hasName(name, in: namespace) || !AttachedUnit.accounts(of: name, in: namespace).isEmpty {
+      return .label(key: "app", value: name)
+    }
+    if entries[name] != nil { return .serviceEntry(name) }
+    throw AdminFailure(
+      code: .notFound,
+      message: "no workload of '\(name)' runs in namespace \(namespace)"
+        + (snapshot.suggestion(for: name) ?? "; mesh-node services lists those that do"))
+  }
+
+  /// The label by which a Service selects its workloads; nil if they register under its name.
+  private static func selection(of service: KubernetesService, _ key: ObjectKey, _ snapshot: MeshSnapshot) throws(AdminFailure) -> Selection? {
+    for label in PolicyAdvisor.selectingLabels {
+      if let value = service.selector[label] { return .label(key: label, value: value) }
+    }
+    let hasOtherServers: Bool =
+      service.externalName != nil || snapshot.endpoints { $0.namespace == key.namespace && $0.name == key.name }.contains { $0.workload == nil }
+    guard hasOtherServers || !service.selector.isEmpty else { return nil }
+    throw AdminFailure.invalid(
+      "the \(key) has no running workload, and selects none by the label 'app'; start one, or write an AuthorizationPolicy with targetRefs")
   }
 }
 
@@ -151,7 +200,7 @@ extension MeshSnapshot {
   }
 
   fileprivate func hasName(_ name: String, in namespace: String) -> Bool {
-    services.contains { $0.namespace == namespace && $0.name == name }
+    services.contains { $0.namespace == namespace && $0.name == name && $0.origin != .serviceEntry }
   }
 
   fileprivate func endpoints(of isWanted: (Service) -> Bool) -> [Endpoint] {

@@ -38,8 +38,8 @@ struct CallerAdmission {
 
   private func attempt(_ request: AllowRequest) async throws -> AllowAnswer {
     let snapshot = try await snapshots.servedSnapshot(on: settings.name)
-    let target = try AllowTarget(request.target, in: request.namespace, snapshot)
     let control = cluster.view.control
+    let target = try AllowTarget(request.target, in: request.namespace, snapshot, control)
     var policy = try stored(for: target, in: control)
     let callers = AllowedCallers(snapshot: snapshot, namespace: request.namespace, trustDomain: settings.trustDomain)
     let named = try await identities(request, callers, besides: policy.principals)
@@ -65,7 +65,12 @@ struct CallerAdmission {
       namespace: target.namespace, author: changes.author, expectedRevision: control.revision.number)
     let access = await AccessChange.of(change, in: snapshots)
     let report = try await changes.change(change, wait: !request.dryRun, milliseconds: request.timeoutMilliseconds)
-    var notes = access.map { Self.notes(on: $0, request, target, identities) } ?? []
+    var notes: [String] = []
+    if !target.isServiceEntry {
+      notes = access.map { Self.notes(on: $0, request, target, identities) } ?? []
+    } else if control.objects[target.policyKey] == nil {
+      notes = ["the ServiceEntry \(target.name) now refuses every caller that no ALLOW policy names"]
+    }
     let shared = await snapshots.sharedAccounts().filter { named[$0.principal]?.isSuperset(of: $0.applications) == false }
     notes += Self.notes(on: policy, request, target, shared)
     return AllowAnswer(policy: try MeshObject.decode(canonical: policy.json).yaml, notes: notes, report: report)
@@ -76,11 +81,17 @@ struct CallerAdmission {
   }
 
   private func stored(for target: AllowTarget, in control: ControlState) throws -> CallerPolicy {
-    var policy = CallerPolicy(namespace: target.namespace, selecting: target.label)
-    let key = RecordKey(ObjectKey(kind: .authorizationPolicy, namespace: target.namespace, name: target.policyName))
-    guard let stored = control.objects[key] else { return policy }
+    var policy: CallerPolicy
+    let selected: String
+    switch target.selection {
+    case .namespace: (policy, selected) = (CallerPolicy(namespace: target.namespace, selecting: nil), "the namespace")
+    case .label(let key, let value):
+      (policy, selected) = (CallerPolicy(namespace: target.namespace, selecting: (key, value)), "\(key)=\(value)")
+    case .serviceEntry(let name):
+      (policy, selected) = (CallerPolicy(namespace: target.namespace, serviceEntry: name), "the ServiceEntry \(name)")
+    }
+    guard let stored = control.objects[target.policyKey] else { return policy }
     guard policy.adopt(try JSONValue(parsing: stored.bytes, limits: Self.policyLimits)) else {
-      let selected = target.label.map { "\($0.key)=\($0.value)" } ?? "the namespace"
       throw AdminFailure.invalid(
         "\(Self.title(target)) exists, and is no ALLOW policy that selects just \(selected): "
           + "change it with mesh-node edit, or store it under another name")
@@ -115,7 +126,7 @@ struct CallerAdmission {
     }
     var notes: [String] = []
     let formerlyOpen: [String] =
-      if target.label == nil {
+      if target.selection == .namespace {
         Set(target.workloads.filter(hadNoAllowPolicy).map(\.canonicalService)).sorted()
       } else if hadNoAllowPolicy(target.workloads.first) {
         [name]
@@ -144,6 +155,8 @@ struct CallerAdmission {
   private static func admission(of identity: String, _ request: AllowRequest, _ target: AllowTarget, by access: AccessPreview)
     -> String?
   {
+    // The preview knows only the policies of workloads.
+    if target.isServiceEntry { return nil }
     let calls = (request.ports.isEmpty ? target.ports.sorted() : request.ports).map { target.call(from: identity, port: $0) }
     guard let call = calls.first(where: { PolicyCheck.answer(to: $0, by: access.policies(for: $0)) == .allowed }) else {
       return nil
@@ -157,8 +170,8 @@ struct CallerAdmission {
     -> [String]
   {
     var notes = shared.map { "\($0.reason); \(SharedAccount.hint)" }
-    if target.workloads.isEmpty {
-      notes.append("no workload of \(target.name) runs; the policy is for those with the label app=\(target.name)")
+    if target.workloads.isEmpty, case .label(let key, let value) = target.selection {
+      notes.append("no workload of \(target.name) runs; the policy is for those with the label \(key)=\(value)")
     }
     for port in request.ports where !request.remove && !target.ports.isEmpty && !target.ports.contains(port) {
       let known = target.ports.sorted().map { "\($0)" }.joined(separator: ", ")
@@ -174,9 +187,11 @@ struct CallerAdmission {
 }
 
 extension AllowTarget {
+  fileprivate var policyKey: RecordKey { RecordKey(ObjectKey(kind: .authorizationPolicy, namespace: namespace, name: policyName)) }
+
   fileprivate func call(from caller: String, port: UInt16, to workload: WorkloadFacts? = nil) -> RecordedCall {
     let called = workload ?? workloads.first
-    let app = label?.value ?? called?.app ?? ""
+    let app = application ?? called?.app ?? ""
     return RecordedCall(from: caller, to: (namespace, called?.name ?? app, app), port: port, protocol: "tcp")
   }
 }

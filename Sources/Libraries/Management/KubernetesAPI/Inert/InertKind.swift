@@ -73,11 +73,17 @@ enum InertKind {
 }
 
 extension Resource {
+  /// Says what a network policy leaves open, unless it or its Namespace is annotated as enforced elsewhere.
+  func droppedFilter(_ object: JSONValue, in namespace: @autoclosure () -> JSONValue?) -> String? {
+    guard let dropped = ForeignGuards.dropped(group: group, kind: kind, json: object.text) else { return nil }
+    return isNamespaced && namespace()?[annotation: UnenforcedGuard.waiver] == "true" ? nil : dropped
+  }
+
   /// A warning that the mesh does not act on the object; nil if nobody would expect it to.
-  func inertWarning(for object: JSONValue) -> String? {
+  func inertWarning(for object: JSONValue, in namespace: @autoclosure () -> JSONValue? = nil) -> String? {
     let name = object.objectName
     let subject = "\(kind) \(isNamespaced ? "\(name.namespace)/" : "")\(name.name)"
-    if let dropped = ForeignGuards.dropped(group: group, kind: kind, json: object.text) {
+    if let dropped = droppedFilter(object, in: namespace()) {
       return "\(Finding.Code.droppedGuard) \(subject): \(dropped)"
     }
     if inertKind == .admissionCheck {

@@ -6,7 +6,8 @@ import Primitives
 struct ObjectValidation {
   private var causes: [StatusError.Cause] = []
 
-  static func check(_ object: JSONValue, replacing old: JSONValue?, as resource: Resource, in catalog: Catalog) throws {
+  /// - Parameter namespace: the stored Namespace of the object, if there is one.
+  static func check(_ object: JSONValue, replacing old: JSONValue?, as resource: Resource, in catalog: Catalog, namespace: @autoclosure () -> JSONValue? = nil) throws {
     var validation = ObjectValidation()
     validation.checkMetadata(object, allowsAnyName: resource.inertKind == .rights)
     validation.causes += PodRules(object, as: resource).causes
@@ -25,6 +26,12 @@ struct ObjectValidation {
       let found = ForeignGuards.unenforced(group: resource.group, kind: resource.kind, json: object.text)
     {
       validation.refuse("kind", "\(found) [\(Finding.Code.unenforcedGuard)]")
+    }
+    // Cilium's policies may have `specs` instead.
+    if old == nil || ["spec", "specs"].contains(where: { object[$0] != old?[$0] }),
+      let dropped = resource.droppedFilter(object, in: namespace())
+    {
+      validation.refuse("kind", "\(dropped) [\(Finding.Code.droppedGuard)]")
     }
     if resource.isCanaries { validation.checkCanary(object, replacing: old, as: resource) }
     if resource.isEvent, resource.record(of: object)["involvedObject"] == nil {

@@ -61,8 +61,9 @@ struct ObjectWriter {
     let object = try update.result(of: body)
     warnings += update.warnings
     if object.lastApplied?[annotation: MeshView.annotation] != nil { throw readOnly(name) }
-    try ObjectValidation.check(object, replacing: live?.json, as: resource, in: catalog)
-    if !request.isStatus, let warning = resource.inertWarning(for: object) { warnings.append(warning) }
+    let namespace = reading.mesh.control.objects[RecordKey(ObjectKey(kind: .namespace, namespace: "", name: name.namespace))]
+    try ObjectValidation.check(object, replacing: live?.json, as: resource, in: catalog, namespace: namespace?.json)
+    if !request.isStatus, let warning = resource.inertWarning(for: object, in: namespace?.json) { warnings.append(warning) }
     let isDryRun = try request.isDryRun()
     let transaction = try await plan(object, reading)
     guard try await commit(transaction, about: name, isDryRun: isDryRun) else { return nil }

@@ -18,6 +18,7 @@ public struct ConfigurationAnalysis {
   ) {
     input = AnalysisInput(domain: live?.domain ?? "cluster.local") { Certificate.problem(ofChain: $0, now: now) }
     let changes = ChangeSet(files, defaultNamespace: namespace)
+    var storedObjects: [MeshObject] = []
     if let live {
       input.nodesOpenPorts = true
       input.guardFacts = live.guardFacts
@@ -25,13 +26,15 @@ public struct ConfigurationAnalysis {
       input.use(credentialProblems: live.credentialProblems)
       for source in [ConfigSource(name: "", text: live.registry)] + stored { input.add(source) }
       let replaced = Set(changes.objects.map(\.key.description))
-      admissionFindings = (ChangeSet(stored).findings + live.teamFindings).filter { !replaced.contains($0.object) }
+      let present = ChangeSet(stored)
+      storedObjects = present.objects
+      admissionFindings = (present.findings + live.teamFindings).filter { !replaced.contains($0.object) }
       // Use the compiler's findings only without files, since the files may fix them.
       if files.isEmpty { compilerFindings = live.compilerFindings }
     } else {
       input.addDefaultIngressGateway()
     }
-    admissionFindings += changes.findings
+    admissionFindings += changes.findings(over: storedObjects)
     for file in files { input.add(file, namespace: namespace) }
     input.addWorkloadsOfDeployments()
     input.buildIndex()

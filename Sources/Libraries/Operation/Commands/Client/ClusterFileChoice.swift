@@ -28,16 +28,11 @@ final class ClusterFileChoice: Sendable {
     var exists: @Sendable (String) -> Bool = { fileExists($0) }
     var areSame: @Sendable (String, String) -> Bool = { (try? existingPath($0)) == (try? existingPath($1)) }
     var hasRunningNode: @Sendable (String) -> Bool = { ClusterFileChoice.hasRunningNode($0) }
-    var isDemos: @Sendable (String) -> Bool = { DemoFiles.isDemos($0) }
   }
 
   private let command: Command
-  private let mayMeanDemo: Bool
 
-  init(for command: Command, words: [String]) {
-    self.command = command
-    mayMeanDemo = command.traits.contains(.cleansUp) || words.contains { $0.lowercased().contains("bookinfo") }
-  }
+  init(for command: Command) { self.command = command }
 
   /// Returns the chosen cluster file, and tells the user once if there were two candidates.
   func path(for scope: Scope) throws(CommandFailure) -> String {
@@ -49,16 +44,15 @@ final class ClusterFileChoice: Sendable {
   }
 
   /// Returns what the user has to know of a choice, or throws if the command must not act on it.
-  func note(on choice: Choice, among files: Files = Files()) throws(CommandFailure) -> String? {
+  func note(on choice: Choice) throws(CommandFailure) -> String? {
     let local = "./\(ClusterFile.standardPath)"
     let installed = InstalledNode.clusterFile
     switch choice {
     case .only: return nil
     case .local: return "note: using \(local); for this host's installed node, add --config \(installed)"
-    case .installed where command.fitsEitherCluster || (files.isDemos(local) && !mayMeanDemo):
+    case .installed where command.fitsEitherCluster:
       return "note: using \(installed), because no node of \(local) runs"
     case .installed:
-      // A command that cleans up after a finished demo must not fall back to the installed cluster.
       throw CommandFailure(
         """
         no node of \(local) runs, but the installed node does, so it is unclear which cluster you mean

@@ -22,7 +22,7 @@ public struct Arguments: Sendable {
   init(_ words: [String], for command: Command) throws(UsageError) {
     self.command = command.path
     scope = command.scope
-    fileChoice = ClusterFileChoice(for: command, words: words)
+    fileChoice = ClusterFileChoice(for: command)
     formats = command.formats
     try read(words, for: command)
     if operands == ["list"], Alias.listing.contains(where: { $0.name == command.name }) { operands = [] }

@@ -90,8 +90,6 @@ struct Command: Sendable {
   enum Trait: Sendable {
     /// The command overwrites and stops nothing, so it may use the installed node while this folder's cluster is down.
     case fitsEitherCluster
-    /// The command undoes or removes something, so it never falls back from a finished demo to the installed node.
-    case cleansUp
   }
 
   enum Group: String, CaseIterable, Sendable {

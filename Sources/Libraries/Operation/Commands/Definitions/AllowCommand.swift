@@ -9,7 +9,7 @@ extension Command {
     discussion: """
       Creates the AuthorizationPolicy allow-TARGET or adds the callers to it, prints it, and waits until every node serves it.
       A CALLER is an application, NAMESPACE/SERVICEACCOUNT or a SPIFFE id. An application is refused if others that you have
-      not listed may have its account.
+      not listed may have its account. TARGET is an application, or a ServiceEntry or its host name.
 
       Once a target has an ALLOW policy, it refuses all other callers, so list them all in the first command. --dry-run shows
       the recorded calls that would be refused.

@@ -54,7 +54,7 @@ extension Command {
   }
 
   static let delete = Command(
-    "delete", .configure, scope: .cluster, traits: [.cleansUp],
+    "delete", .configure, scope: .cluster,
     operands: "KIND[,KIND] NAME ... | KIND/NAME ... | KIND[,KIND] -l LABELS | KIND[,KIND] --all | -f FILE",
     summary: "delete configuration objects",
     examples: ["mesh-node delete virtualservice reviews --wait", "mesh-node delete vs -l team=web"],

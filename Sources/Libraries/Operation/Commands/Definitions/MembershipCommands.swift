@@ -96,7 +96,7 @@ extension Command {
   }
 
   static let drain = Command(
-    "drain", .operate, scope: .node, traits: [.cleansUp], operands: "[NODE]",
+    "drain", .operate, scope: .node, operands: "[NODE]",
     summary: "take a node out of service for maintenance",
     discussion: """
       The node gets no new requests, and hands its roles and its vote to other nodes. The command returns when they have
@@ -120,7 +120,7 @@ extension Command {
   }
 
   static let forget = Command(
-    "forget", .operate, scope: .cluster, traits: [.cleansUp], operands: "NODE",
+    "forget", .operate, scope: .cluster, operands: "NODE",
     summary: "remove a dead node from the cluster permanently",
     discussion: """
       Removes the node's vote, its certificate authority and its registry entries, and rotates the gossip key. A new node can

@@ -66,7 +66,7 @@ extension Command {
   ) { try await Server.code.start($0) }
 
   static let leave = Command(
-    "leave", .operate, scope: .node, traits: [.cleansUp], summary: "remove this host's node from the cluster permanently",
+    "leave", .operate, scope: .node, summary: "remove this host's node from the cluster permanently",
     discussion: """
       The node withdraws its workloads, hands its roles and its vote to other nodes, and stops. It is no longer a member, and
       does not start again unless you run mesh-node start --rejoin. If it will never return, also run mesh-node node forget NODE on

@@ -98,7 +98,7 @@ extension Command {
   }
 
   static let rollback = Command(
-    "rollback", .configure, scope: .cluster, traits: [.cleansUp], operands: "REVISION",
+    "rollback", .configure, scope: .cluster, operands: "REVISION",
     summary: "restore the configuration of an earlier revision",
     discussion: "mesh-node history lists the revisions. A rollback is an ordinary change, and can itself be rolled back.",
     examples: ["mesh-node rollback 41 --dry-run", "mesh-node rollback 41 --wait"],

@@ -6,7 +6,7 @@ import Primitives
 
 extension Command {
   static let stop = Command(
-    "stop", .run, scope: .node, traits: [.cleansUp], operands: "[NODE]",
+    "stop", .run, scope: .node, operands: "[NODE]",
     summary: "shut a node down; it stays a member of the cluster",
     discussion: """
       Sends the node SIGTERM and waits until its process has ended. The node withdraws its workloads, lets running requests

@@ -43,11 +43,6 @@ enum DemoFiles {
     return try ClusterFile(readingFile: path)
   }
 
-  static func isDemos(_ path: String) -> Bool {
-    guard let file = try? ClusterFile(readingFile: path) else { return false }
-    return file.cluster.string == "bookinfo" && file.nodes.allSatisfy { $0.address.hasPrefix("127.") }
-  }
-
   /// Writes a cluster file of three nodes, and Bookinfo's configuration.
   static func write(in directory: String, network: String) throws {
     do {

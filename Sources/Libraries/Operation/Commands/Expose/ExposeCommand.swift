@@ -165,6 +165,7 @@ private struct ExposeCommand {
     answer.warnings.forEach(warn)
     guard !arguments.flag("dry-run") else {
       try show(answer, as: format) { _ in [] }
+      guard first.refusals.isEmpty else { throw CommandFailure("without --dry-run, this would be refused") }
       return .done
     }
     answer.report = try await write(orElse: "nothing was changed")

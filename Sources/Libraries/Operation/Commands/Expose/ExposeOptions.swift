@@ -11,7 +11,7 @@ extension HostOptions {
         .value("client-id", "ID", "the client that you have registered at the provider"),
         .value("client-secret", "FILE", "a file with the client's secret; - is standard input"),
         .value("scope", "SCOPE", "a scope to ask for (default: email and profile); repeatable"),
-        .value("allow-user", "EMAIL", "admit only these users, or *@DOMAIN, and the allowed groups; repeatable"),
+        .value("allow-user", "EMAIL", "admit only these users, *@DOMAIN or * for all, and the allowed groups; repeatable"),
         .value("allow-group", "GROUP", "admit only these groups, and the allowed users; repeatable"),
         .value("passwords", "FILE", "ask for a password of this htpasswd file"),
         .value("allow-from", "CIDR", "admit only clients at these addresses; repeatable"),
@@ -72,8 +72,8 @@ extension HostOptions {
     if let provider, (try? HTTPURL(parsing: provider)) == nil {
       throw UsageError("--login is the provider's issuer, such as https://accounts.google.com, not '\(provider)'")
     }
-    if let user = users?.first(where: { !$0.contains("@") }) {
-      throw UsageError("--allow-user is an e-mail address or *@DOMAIN, not '\(user)'")
+    if let user = users?.first(where: { $0 != "*" && !$0.contains("@") }) {
+      throw UsageError("--allow-user is an e-mail address, *@DOMAIN or *, not '\(user)'")
     }
     if let source = sources?.first(where: { AddressBlock($0) == nil }) {
       throw UsageError("--allow-from is an address or a block such as 192.0.2.0/24, not '\(source)'")

@@ -97,9 +97,16 @@ public final class GuardCoverage {
   }
 
   /// Returns findings for the coverage gaps in `later` that the current configuration does not have.
-  func findings(ofNew later: [GuardGap]) -> [Finding] {
+  ///
+  /// - Parameter mayRefuse: whether it is an error to open an access control that has let nothing pass unchecked so far.
+  func findings(ofNew later: [GuardGap], mayRefuse: (ObjectKey) -> Bool) -> [Finding] {
     let known: Set<GuardGap> = Set(Set(later.map(\.key)).compactMap { targets[$0] }.flatMap { gaps(of: $0) })
-    return later.filter { !known.contains($0) }.map(\.finding)
+    let open: Set<ObjectKey> = Set(known.filter(\.finding.sparesStored).map(\.key))
+    return later.filter { !known.contains($0) }.map { gap in
+      var finding: Finding = gap.finding
+      if finding.sparesStored, !open.contains(gap.key), mayRefuse(gap.key) { finding.severity = .error }
+      return finding
+    }
   }
 }
 

@@ -88,11 +88,11 @@ struct UnjudgedProtocols {
     /// Lists the ports with a fate: either those that never carry HTTP (`opaque`), or those whose protocol is undeclared.
     func found(_ fate: Fate, opaque: Bool) -> String? { Self.words(portsByFate[fate]?.filter { $0.isOpaque == opaque } ?? []) }
     var gaps: [GuardGap] = []
-    func add(_ effect: GuardGap.Effect, _ reason: String, hint: String?, _ severity: Finding.Severity = .warning) {
+    func add(_ effect: GuardGap.Effect, _ reason: String, hint: String?, _ severity: Finding.Severity = .warning, isRefused: Bool = false) {
       gaps.append(
         GuardGap(
           effect, of: object.key, code: Finding.Code.unjudgedProtocol, at: .spec, "\(subject) judges only HTTP, \(reason)",
-          hint: hint, severity: severity))
+          hint: hint, severity: severity, isRefused: isRefused))
     }
     if let closed = found(.closed, opaque: true) { add(.remark, "so the policy closes \(closed)", hint: nil) }
     if object.isEnforcedElsewhere { return gaps }
@@ -100,7 +100,8 @@ struct UnjudgedProtocols {
       add(.open, "so traffic to \(open) passes unchecked", hint: remedy)
     } else if let beside = found(.beside, opaque: true) {
       if ports.allSatisfy(\.isOpaque) {
-        add(.unattached, "and the policy selects only \(beside)", hint: "use an ALLOW or DENY policy")
+        // A RequestAuthentication that requires no token keeps nobody out.
+        add(.unattached, "and the policy selects only \(beside)", hint: "use an ALLOW or DENY policy", isRefused: object.key.kind == .authorizationPolicy)
       } else if object.key.kind == .authorizationPolicy {
         add(.remark, "so its rules do not apply to \(beside)", hint: nil, .info)
       }

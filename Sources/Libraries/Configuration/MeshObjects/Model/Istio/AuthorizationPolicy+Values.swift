@@ -16,6 +16,9 @@ extension AuthorizationPolicy {
     let path: FieldPath
   }
 
+  /// Whether the list names calls to refuse or to check, so that a value which never matches lets them pass.
+  func keepsOut(by list: ValueList) -> Bool { action != .audit && list.isNegated == (action == .allow) }
+
   /// All lists that have values, except those of addresses.
   var valueLists: [ValueList] {
     var lists: [ValueList] = []

@@ -178,8 +178,9 @@ extension Gateway.TLS: FieldDecodable {
     case .passthrough where fields.path.description.hasPrefix("spec.ingress"):
       // A Sidecar's ingress terminates TLS in every mode.
       if caCertificates != nil || revocations != nil {
-        fields.report.warning(
-          fields.path, "clients are asked for no certificate, so none is checked", hint: "write mode: MUTUAL")
+        fields.report.refuseNew(
+          fields.path, "clients are asked for no certificate, so none is checked", hint: "write mode: MUTUAL",
+          code: Finding.Code.schemaWarning)
       }
     case .passthrough, .autoPassthrough:
       if sourceCount > 0 || caCertificates != nil || revocations != nil {

@@ -138,8 +138,10 @@ struct ConnectionManagerPatch {
         fields.path, "only outbound ports serve CONNECT; write a TCP or TLS server of a Gateway instead")
     }
     if fields.envoyBool("enabled") == false {
-      fields.report.notEnforced(
-        fields.path / "enabled", "upgrades pass; write an AuthorizationPolicy that denies request.headers[upgrade] instead")
+      fields.report.refuseNew(
+        fields.path / "enabled", "upgrades pass, although this forbids them",
+        hint: "write an AuthorizationPolicy that denies request.headers[upgrade] instead; \(UnenforcedGuard.waiverHint)",
+        code: Finding.Code.notEnforced)
     }
     return nil
   }
