@@ -6,7 +6,7 @@ import random
 
 import udp_routes
 from explain_lab import APPLICATIONS, Call, ExplainLab
-from objects import document, mesh_config
+from objects import WAIVED, document, mesh_config
 from two_hosts import N1, N2, OUTSIDE
 
 HTTP_PORT, TCP_PORT, UDP_PORT = 8080, 7000, 7001
@@ -28,7 +28,9 @@ def to(host: str, port: int, subset: str | None = None, **more: object) -> dict:
 
 
 def policy(name: str, labels: dict, action: str, *rules: dict, namespace: str | None = None, **more: object) -> dict:
-    return document("AuthorizationPolicy", name, {"selector": {"matchLabels": labels}, "action": action, "rules": list(rules), **more}, namespace)
+    # Each application also has a TCP port, which the authorizer does not guard.
+    metadata = {"annotations": WAIVED} if action == "CUSTOM" else {}
+    return document("AuthorizationPolicy", name, {"selector": {"matchLabels": labels}, "action": action, "rules": list(rules), **more}, namespace, **metadata)
 
 
 def service_of_api(**more: object) -> dict:

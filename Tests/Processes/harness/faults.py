@@ -22,7 +22,7 @@ from fault_lab import APP_PORT, OK, TO_APP, FaultLab, answering, route, with_sta
 from guard_lab import api_gateway, login, made, oidc, target
 from machines import Machines
 from mesh import eventually
-from objects import GATEWAY, GATEWAY_PORT, document, mesh_config
+from objects import GATEWAY, GATEWAY_PORT, WAIVED, document, mesh_config
 
 Steps = Iterator[None]
 AT_APP: dict = {"matchLabels": {"app": "app"}}
@@ -340,12 +340,14 @@ def login_lacks_its_secret(lab: FaultLab) -> Steps:
     lab.apply(users)
 
 
-@fault("open_guard", "SecurityPolicy default/staff: the TCP, TLS and UDP ports", "protect them with an AuthorizationPolicy")
-def login_covers_a_tcp_port(lab: FaultLab) -> Steps:
-    users, policy = login("default/staff", target("Gateway", "port-7000"), "boss")
-    lab.apply(server(7000, "TCP"), users, policy)
+@fault("open_guard", "RequestAuthentication default/tokens: .* passes unchecked", "protect such ports with an ALLOW or DENY policy")
+def guarded_workload_starts_with_a_tcp_port(lab: FaultLab) -> Steps:
+    spec = {"selector": {"matchLabels": {"app": "late"}}, "jwtRules": [{"issuer": "a", "jwks": KEYS, "presence": "REQUIRED"}]}
+    lab.apply(document("RequestAuthentication", "tokens", spec))
+    lab.serve(9003)
+    lab.run("late", 9003, [], "n1", options=["--protocol", "tcp"])
     yield
-    lab.apply({**policy, "metadata": {**policy["metadata"], "annotations": {"mesh-node.io/enforced-elsewhere": "true"}}})
+    lab.apply(document("RequestAuthentication", "tokens", spec, annotations=WAIVED))
 
 
 @fault("gateway_conflict", "default/other.*8080", "change or delete one of the two")

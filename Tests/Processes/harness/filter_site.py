@@ -15,7 +15,7 @@ import filter_servers as servers
 import needs
 import wasmtime
 from mesh import Mesh, eventually
-from objects import document
+from objects import WAIVED, document
 from paths import APPS
 from server import RawServer, Server
 
@@ -31,7 +31,9 @@ def resource(kind, name, on=None, **spec):
     if on:
         spec.update({"workloadSelector": {"labels": {"app": on}}} if kind == "EnvoyFilter" else {"selector": {"matchLabels": {"app": on}}})
     namespace = "istio-system" if on == GATEWAY else "default"
-    return {**document(kind, name, namespace=namespace), **spec} if kind == "Secret" else document(kind, name, spec, namespace)
+    # The gateway also has a TCP port, which these phases do not guard.
+    metadata = {"annotations": WAIVED} if spec.get("phase") in ("AUTHN", "AUTHZ") else {}
+    return {**document(kind, name, namespace=namespace), **spec} if kind == "Secret" else document(kind, name, spec, namespace, **metadata)
 
 
 def lua(name, on, source, **spec):

@@ -3,6 +3,8 @@
 import json
 
 GATEWAY_PORT = 8080
+# With these annotations, `apply` accepts an access control that misses some of its traffic. The proxy treats it as any other.
+WAIVED: dict[str, str] = {"mesh-node.io/enforced-elsewhere": "true"}
 # Any other kind is taken for one of Istio's networking.
 VERSIONS = {
     **dict.fromkeys(["ConfigMap", "Endpoints", "Secret", "Service"], "v1"),

@@ -6,7 +6,7 @@ import hmac
 import json
 
 from login_apps import ISSUER
-from objects import document
+from objects import WAIVED, document
 from xds_cases import KEY, TOKEN_RULES
 
 
@@ -78,7 +78,7 @@ LOGIN = [
         {match: [{uri: {prefix: /oauth2/}}], route: [{destination: {host: oauth2-proxy.auth.svc.cluster.local}}]},
         {corsPolicy: {allowOrigins: [{exact: "https://page.test"}]}, route: [{destination: {host: twin}}]}]}"""),
     document("AuthorizationPolicy", "session", f"""{{{AT_GATEWAY}, action: CUSTOM, provider: {{name: oauth2-proxy}},
-        rules: [{{{NOT_LOGIN}, when: [{{key: "request.headers[authorization]", notValues: ["*"]}}]}}]}}""", "istio-system"),
+        rules: [{{{NOT_LOGIN}, when: [{{key: "request.headers[authorization]", notValues: ["*"]}}]}}]}}""", "istio-system", annotations=WAIVED),
     document("AuthorizationPolicy", "token", f"""{{{AT_GATEWAY}, action: DENY,
         rules: [{{{NOT_LOGIN}, from: [{{source: {{notRequestPrincipals: ["*"]}}}}]}}]}}""", "istio-system"),
     document("RequestAuthentication", "dex", f"""{{{AT_GATEWAY}, jwtRules: [{{issuer: "{ISSUER}", forwardOriginalToken: true,

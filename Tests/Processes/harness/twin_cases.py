@@ -17,7 +17,7 @@ import urllib.parse
 from collections.abc import Iterator
 from typing import Any
 
-from objects import document, mesh_config
+from objects import WAIVED, document, mesh_config
 from paths import ROOT
 
 FOLDER = ROOT / "Tests/Processes/twins"
@@ -129,7 +129,10 @@ def written(entry: dict) -> dict:
     if entry["kind"] == "MeshConfig":
         return mesh_config(entry["spec"])
     kind, _, group = entry["kind"].partition(".")
-    return document(kind, entry["name"], entry["spec"], entry.get("namespace"), f"{group}/v1" if group else VERSIONS.get(kind))
+    # The ways of a call have to agree also where a drawn access control has a gap.
+    is_guard = kind in ("AuthorizationPolicy", "RequestAuthentication", "TrafficExtension", "WasmPlugin", "EnvoyFilter")
+    return document(kind, entry["name"], entry["spec"], entry.get("namespace"), f"{group}/v1" if group else VERSIONS.get(kind),
+                    **({"annotations": WAIVED} if is_guard else {}))
 
 
 def leaves(value: Any, path: str = "") -> Iterator[tuple[str, Any]]:

@@ -140,7 +140,7 @@ def test_expose(door):
     assert code == 0 and output.count("unchanged") == 4 and output.count("created\n") == 4, output
     assert door.served(f"www.{ZONE}") != door.served(host) == first
     assert len(door.witness.orders(host)) == 1 and door.witness.count("sign-me-up", 201) == 1
-    door.command("delete", "--wait", "-f", door.write("exposed.yaml", door.command("expose", "web", host, f"www.{ZONE}", "--dry-run")))
+    door.command("delete", "--wait", "-f", door.write("exposed.yaml", door.command("expose", "web", host, f"www.{ZONE}", "--dry-run", check=False)))
 
 
 @pytest.mark.step
@@ -184,12 +184,12 @@ def test_expose_shares_its_ports_and_a_rival_for_its_name_is_reported(door):
     assert displaces("rollback", revision) == taken
     assert displaces("delete", "-f", "later.yaml") == free
     door.served(one)
-    door.command("delete", "--wait", "-f", door.write("exposed.yaml", door.command("expose", "web", two, "--dry-run")))
+    door.command("delete", "--wait", "-f", door.write("exposed.yaml", door.command("expose", "web", two, "--dry-run", check=False)))
     assert "would no longer be served" not in door.store(PLAIN)
     code, output = door.outcome("expose", "web", one)
     assert code == 0 and output.count(" unchanged\n") == 4, output
     door.served(one)
-    door.command("delete", "-f", door.write("exposed.yaml", door.command("expose", "web", one, "--dry-run")))
+    door.command("delete", "-f", door.write("exposed.yaml", door.command("expose", "web", one, "--dry-run", check=False)))
     door.command("delete", "clusterissuer/spare")
     door.command("delete", "--wait", "-n", "istio-system", "gateway/plain")
 
@@ -243,7 +243,7 @@ def test_expose_takes_no_guard_from_a_host(door):
         door.witness.before_answer = former
     status, head = ask(door, host, {"key": "open", "x-user": "admin"})
     assert (ask(door, host)[0], status) == (401, 200) and "admin" not in head, head
-    door.command("delete", "-f", door.write("exposed.yaml", door.command(*expose, "--dry-run")))
+    door.command("delete", "-f", door.write("exposed.yaml", door.command(*expose, "--dry-run", check=False)))
     door.command("delete", "securitypolicy/login", "secret/keys")
     door.command("delete", "--wait", "-n", "istio-system", "gateway/plain")
 
@@ -267,7 +267,7 @@ def test_an_exposed_host_believes_no_forwarded_header(door, others):
       data: {mesh: 'defaultConfig: {gatewayTopology: {numTrustedProxies: 1}}'}}""")
     head = ask(door, host, {"X-Forwarded-For": "203.0.113.9"})[1]
     door.command("delete", "-n", "istio-system", "configmap/istio")
-    door.command("delete", "-f", door.write("exposed.yaml", door.command("expose", "web", host, "--issuer", "pebble", "--dry-run")))
+    door.command("delete", "-f", door.write("exposed.yaml", door.command("expose", "web", host, "--issuer", "pebble", "--dry-run", check=False)))
     door.command("delete", "--wait", "--ignore-not-found", "-n", "istio-system", "gateway/plain")
     assert f"203.0.113.9, {client}" in head, head
 

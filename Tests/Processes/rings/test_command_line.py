@@ -89,8 +89,8 @@ def test_a_leftover_file_does_not_hide_the_installed_node(mesh: Mesh, own_host: 
     for installed, folder, command, chosen in cases:
         done = beside(installed, folder, *command.split())
         assert done.returncode == 0 and done.stderr.count(f"note: using {chosen}/cluster.json") == 1, done
-    assert beside(mesh.directory, tmp_path, "cluster", "backup", "mesh.backup").returncode == 0
-    for line in "stop", "delete vs bookinfo", "node drain", "node leave", "rollback 1", f"apply -f {ROOT}/Sources/BookinfoDemo/Config":
+    (tmp_path / "shop.yaml").write_text("{apiVersion: v1, kind: Namespace, metadata: {name: shop}}")
+    for line in "stop", "delete vs bookinfo", "node drain", "node leave", "rollback 1", "apply -f shop.yaml", "cluster backup mesh.backup":
         done = beside(mesh.directory, tmp_path, *line.split())
         assert done.returncode == 1 and "add --config /etc/mesh/cluster.json" in done.stderr, done
     assert "bookinfo" in mesh.command("get", "vs")

@@ -351,6 +351,17 @@ def test_a_missing_credential_of_a_backend_is_named_once(mesh):
             assert not re.search(r"IST0128.*default/web\b", said)
 
 
+def test_policy_allow_guards_a_service_entry(mesh):
+    with Server(("127.0.0.1", next(PORTS)), lambda request: request.answer(200)) as partner:
+        entry = document("ServiceEntry", "outside", {"hosts": ["partner.example"], "resolution": "STATIC", "endpoints": [{"address": "127.0.0.1"}],
+                                                     "ports": [{"number": 80, "targetPort": partner.port, "name": "http", "protocol": "HTTP"}]})
+        with mesh.applied(entry):
+            for caller, status in [("default/other", 403), ("default/client", 200)]:
+                assert "targetRefs" in mesh.command("policy", "allow", caller, "partner.example")
+                assert by_proxy(mesh, "partner.example").status == status
+            mesh.command("delete", "--wait", "authorizationpolicy/allow-outside")
+
+
 def test_settings_without_effect_are_named(mesh):
     settings = mesh_config({"trustDomain": "elsewhere", "defaultConfig": {"statusPort": 1, "proxyMetadata": {"METRICS_LOCALHOST_ACCESS_ONLY": "true"}}})
     with mesh.applied(settings):

@@ -14,7 +14,7 @@ from explain_lab import WEB_PORT, Call, ExplainLab, ask
 from explain_scenes import AUTHORIZER, HTTP_PORT, UDP_PORT, policy, service_of_api, to
 from guard_lab import oidc, target
 from mesh import eventually
-from objects import document, mesh_config, stream
+from objects import WAIVED, document, mesh_config, stream
 from site_lab import PORTS, STRICT, allow, export, laboratory, shared
 from site_network import inside
 from two_hosts import CLOSED, HOSTS_FILE, N1, N2, ZONE, open_tunnel
@@ -238,7 +238,7 @@ def test_the_paths_of_a_login_are_explained_as_the_gateway_answers_them(lab, pat
 @pytest.mark.parametrize("guard", [
     policy("guard", {"app": "api"}, "CUSTOM", {"to": [{"operation": {"paths": ["/secret"]}}]}, provider={"name": "guard"}),
     document("RequestAuthentication", "guard", {"selector": {"matchLabels": {"app": "api"}}, "jwtRules": [
-        {"issuer": "me", "presence": "REQUIRED", "jwks": json.dumps({"keys": [{"kty": "oct", "k": "a" * 43}]})}]}),
+        {"issuer": "me", "presence": "REQUIRED", "jwks": json.dumps({"keys": [{"kty": "oct", "k": "a" * 43}]})}]}, annotations=WAIVED),
 ], ids=["authorizer", "token"])
 def test_a_guard_for_http_is_explained_as_closing_other_connections(lab, guard):
     with lab.applied(mesh_config({"extensionProviders": [AUTHORIZER]}), service_of_api(), guard):

@@ -156,7 +156,8 @@ def test_it_says_leads_to_only_of_a_host_that_works(door):
     fails("the gateway refuses every client", "web", host)
     door.command("delete", "-n", "istio-system", "authorizationpolicy/closed", "--wait")
     door.write("secret.txt", "secret")
-    fails("the gateway answers 503", "web", host, "--without", "passwords", "--login", "https://127.0.0.90:9", "--client-id", "a", "--client-secret", "secret.txt")
+    fails("the gateway answers 503", "web", host, "--without", "passwords", "--login", "https://127.0.0.90:9", "--client-id", "a", "--client-secret", "secret.txt",
+          "--allow-user", "*")
     code, said = door.outcome("expose", "later", host, "--port", "80", "--without", "login")
     assert code == 0 and "no service later" in said and "leads to" not in said, said
     with socket.create_server((door.addresses["n3"], 8088)):

@@ -12,7 +12,7 @@ from violations import Violations
 A = HOSTS[0]
 GUARDS = ["--passwords boss", f"--allow-from {INSIDE}", "--login https://127.0.0.1:9 --client-id c --client-secret lee --allow-group staff"]
 WIDENING = ["--passwords lee", "--allow-from 127.0.0.0/8", "--without passwords", "--without allow-from", "--without login",
-            "--without allow-group", "--allow-user kim@corp.test"]
+            "--without allow-group", "--allow-user kim@corp.test", "--allow-user *"]
 SETTINGS = ["", "--hsts", "--compress", "--max-body 1MB", "--rate-limit 9999/s", "--without hsts", "--redirect-from www.apps.test"]
 TEAM_ROUTE = http_route("shop/all", "*.apps.test", rule("/", "cart"), parents=["default/wild"])
 
@@ -181,9 +181,17 @@ def test_a_later_path_passes_no_login(lab, match):
     for line in (f"blog {A} --path /admin/api", f"site {A} --path /again --strip-path"):
         code, said = lab.expose(line)
         assert code == 1 and "without the login of SecurityPolicy default/admin" in said, said
-    code, said = lab.outcome("apply", "--strict", "-f", "-", stdin=stream(own_route(A, "api", rule("/admin/api", "blog"))))
-    assert code == 1 and f"this opens https://{A}:{SECURE_PORT}/admin/api to everyone" in said, said
+    code, said = lab.outcome("apply", "-f", "-", stdin=stream(own_route(A, "api", rule("/admin/api", "blog"))))
+    assert code == 1 and f"this would open https://{A}:{SECURE_PORT}/admin/api to everyone" in said, said
     assert lab.expose(f"blog {A} --path /files")[0] == 0
+
+
+def test_a_path_below_a_login_is_public_by_a_policy_that_came_first(lab):
+    assert lab.expose(f"site {A}")[0] == 0
+    public = own_route(A, "api", rule("/admin/api", "blog"))
+    lab.apply(*admin_area(A), made("SecurityPolicy", "default/api", {"targetRefs": [target("HTTPRoute", public["metadata"]["name"])]}))
+    lab.apply(public)
+    assert [lab.ask(A, A, path).status for path in ("/admin/api", "/admin")] == [200, 401]
 
 
 def test_a_second_mount_passes_no_rule_on_paths(lab):
@@ -259,7 +267,10 @@ def test_the_allowed_users_belong_to_the_login(lab):
     said = lab.apply(hook, made("SecurityPolicy", "default/hook", {"targetRefs": [target("HTTPRoute", hook["metadata"]["name"])]}), *admin_area(A))
     assert "/hook to everyone\n" in said and "warning" not in said, said
     assert [bool(lab.ask(A, A, path).echo) for path in ("/hook", "/admin", "/", "/hook/..%2fx")] == [True, True, False, False]
-    assert "to everyone with an account at https://127.0.0.1:9\n" in lab.expose(f"site {A} --without allow-group")[1]
+    for options in ("--without allow-group", "--without allow-group --dry-run"):
+        code, said = lab.expose(f"site {A} {options}")
+        assert code == 1 and "--allow-user '*'" in said, said
+    assert "to everyone with an account at https://127.0.0.1:9\n" in lab.expose(f"site {A} --allow-user *")[1]
     assert "this opens" not in lab.expose(f"site {A} --allow-group staff")[1]
     lab.command("delete", "--wait", f"securitypolicy/{name_of(A)}.login")
     assert lab.ask(A, A).status == 403

@@ -8,6 +8,7 @@ import sys
 import pytest
 from login_site import document, policy, secret
 from mesh import Mesh, eventually
+from server import RawServer
 from udp_routes import ECHO, ask
 
 GATEWAY_API = "gateway.networking.k8s.io/v1"
@@ -67,6 +68,11 @@ class Site(Mesh):
             client.connect((self.address, DATAGRAMS))
             return ask(client, seconds=seconds)
 
+    def refused(self, text: str) -> str:
+        code, said = self.outcome("apply", "-f", "-", stdin=text)
+        assert code == 1, said
+        return said
+
     def enforced(self, kind):
         return self.command("get", kind, "guard").split()[-1]
 
@@ -113,11 +119,26 @@ def test_a_guard_that_is_attached_is_not_named_and_keeps_its_target_from_being_d
 
 @pytest.mark.parametrize("written", [custom("echo", "{}"), authorization(f"{DOOR}, action: CUSTOM, provider: {{name: web}}, rules: [{{}}]")],
                          ids=["workload", "gateway"])
-def test_an_http_authorizer_beside_other_protocols_is_an_open_guard(site, written):
-    assert "refused" in site.apply(written, options=("--strict",), check=False)
-    with site.applied(written) as said:
-        assert "MESH0014" in said and site.enforced("authorizationpolicy") == "no" and "MESH0014" in site.analyzed()
-        assert "UDP port" in site.told("openGuards")[0]
+def test_an_http_authorizer_beside_other_protocols_is_refused(site, written):
+    said = site.refused(written)
+    assert "error [MESH0014]" in said and "UDP port" in said, said
+
+
+def test_a_guard_that_a_later_workload_opens_is_named_and_can_be_applied_again(site):
+    with site.applied(written := custom("late", "{}")), RawServer((site.address, 9008), lambda _: None):
+        process = site.run("late", 9008, [], node="n1", options=["--address", site.address, "--protocol", "tcp"])
+        assert "TCP port 9008" in eventually(lambda: site.told("openGuards"), "the gap is named", 120)[0]
+        assert site.enforced("authorizationpolicy") == "no" and "MESH0014" in site.analyzed()
+        assert "warning [MESH0014]" in site.apply(written)
+        process.terminate()
+        process.wait()
+
+
+def test_a_network_policy_is_refused_unless_its_namespace_is_annotated(site):
+    closed = document("networking.k8s.io/v1", "NetworkPolicy", "closed", "podSelector: {}", "chart")
+    assert "error [MESH0011]" in site.refused(closed)
+    with site.applied("{apiVersion: v1, kind: Namespace, metadata: {name: chart, annotations: {mesh-node.io/enforced-elsewhere: 'true'}}}"):
+        assert "MESH0011" not in site.apply(closed)
 
 
 def test_an_http_authorizer_closes_the_ports_that_its_rule_lists(site):
@@ -136,8 +157,11 @@ def test_an_http_authorizer_is_not_evaded_by_bytes_that_only_the_application_tak
     ("from: [{source: {principals: ['spiffe://cluster.local/ns/default/sa/batch']}}]", "write 'cluster.local/ns/default/sa/batch'"),
     ("to: [{operation: {ports: ['80']}}]", "write 9080"),
 ], ids=["principal", "port"])
-def test_a_value_that_never_matches_is_named_with_the_right_form(site, rule, right):
-    with site.applied(authorization(f"selector: {{matchLabels: {{app: web}}}}, action: DENY, rules: [{{{rule}}}]")) as said:
+def test_a_value_that_never_matches_is_refused_unless_it_only_admits(site, rule, right):
+    written = authorization(f"selector: {{matchLabels: {{app: web}}}}, action: DENY, rules: [{{{rule}}}]")
+    said = site.refused(written)
+    assert "error [MESH0015]" in said and right in said, said
+    with site.applied(written.replace("DENY", "ALLOW")) as said:
         assert right in said and site.analyzed() == ["MESH0015"]
 
 

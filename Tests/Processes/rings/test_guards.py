@@ -373,8 +373,10 @@ def test_an_empty_method_and_a_clients_address_at_a_workload_are_named(lab):
     empty = made("SecurityPolicy", "default/a", {"targetRefs": [target("Gateway", "door")], "basicAuth": None})
     rules = [{"from": [{"source": {"remoteIpBlocks": ["192.0.2.77"]}}], "to": [{"operation": {"ports": ["9003"]}}]}]
     denial = made("AuthorizationPolicy", "default/a", {"selector": {"matchLabels": {"app": "blog"}}, "action": "DENY", "rules": rules})
-    with lab.applied(DOOR, empty, denial) as said:
-        assert "asks for no login" in said and "x-envoy-external-address" in said
+    with lab.applied(DOOR, denial) as said:
+        assert "x-envoy-external-address" in said
+        said = lab.apply(empty, check=False)
+        assert "asks for no login" in said and "error [IST0133]" in said, said
 
 
 def test_a_preflight_that_the_gateway_answers_passes_rules_on_who_the_client_is(lab):

@@ -19,7 +19,7 @@ needs.xds_packages()
 import xds_cases
 import yaml
 from http2_peer import HTTP2Peer
-from objects import document, mesh_config
+from objects import WAIVED, document, mesh_config
 from xds_mesh import SIDECAR, XDSMesh, becomes
 
 pytestmark = pytest.mark.long
@@ -62,6 +62,12 @@ def decision(mesh, port, namespace, case):
     return "refused"
 
 
+def waived(policy: dict) -> dict:
+    """Some of Istio's policies exclude a value that never matches, which `apply` refuses."""
+    policy["metadata"]["annotations"] = {**policy["metadata"].get("annotations", {}), **WAIVED}
+    return policy
+
+
 def configuration(group, cases, authority):
     settings = {**yaml.safe_load(group.get("mesh", "{}")), "caCertificates": [{"pem": authority}]}
     settings.pop("trustDomain", None)
@@ -69,7 +75,7 @@ def configuration(group, cases, authority):
     rules = [{"issuer": issuer, "jwks": xds_cases.TOKEN_RULES[0]["jwks"]} for issuer in issuers]
     return [mesh_config(settings),
             document("RequestAuthentication", "tokens", {"jwtRules": rules}, group["workload"]["namespace"]),
-            *(one for one in yaml.safe_load_all(group["policies"]) if one and one["kind"] == "AuthorizationPolicy")]
+            *(waived(one) for one in yaml.safe_load_all(group["policies"]) if one and one["kind"] == "AuthorizationPolicy")]
 
 
 @contextlib.contextmanager

@@ -38,31 +38,22 @@ import Testing
   }
 
   @Test func `a note appears only where there were two candidates`() throws {
-    let choice = ClusterFileChoice(for: .apply, words: [])
+    let choice = ClusterFileChoice(for: .apply)
     #expect(try choice.note(on: .only(Self.local)) == nil)
     #expect(
       try choice.note(on: .local)
         == "note: using ./cluster.json; for this host's installed node, add --config \(Self.installed)")
   }
 
-  static let fallbacks: [(line: String, isDemos: Bool, fallsBack: Bool)] = [
-    ("members", false, true),
-    ("version", false, true),
-    ("describe service bookinfo", true, true),
-    ("apply -f shop.yaml", false, false),
-    ("apply -f shop.yaml", true, true),
-    ("apply -f bookinfo/gateway.yaml", true, false),
-    ("apply -f Sources/BookinfoDemo/Config", true, false),
-    ("node leave", true, false),
+  static let fallbacks: [(line: String, fallsBack: Bool)] = [
+    ("members", true), ("version", true), ("describe service bookinfo", true), ("apply -f shop.yaml", false),
+    ("node leave", false),
   ]
 
-  @Test(arguments: fallbacks) func `a change falls back to the installed node only from a demo that it cannot mean`(
-    line: String, isDemos: Bool, fallsBack: Bool
-  ) throws {
+  @Test(arguments: fallbacks) func `no change falls back to the installed node`(line: String, fallsBack: Bool) throws {
     let choice = try Arguments(line: line).fileChoice
-    let files = ClusterFileChoice.Files(isDemos: { _ in isDemos })
     do throws(CommandFailure) {
-      let note = try choice.note(on: .installed, among: files)
+      let note = try choice.note(on: .installed)
       #expect(fallsBack)
       #expect(note == "note: using \(Self.installed), because no node of ./cluster.json runs")
     } catch {

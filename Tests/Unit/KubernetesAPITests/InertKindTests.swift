@@ -30,6 +30,17 @@ import Testing
       try policies.inertWarning(for: json("{'metadata': {'annotations': {'mesh-node.io/enforced-elsewhere': 'true'}}}")) == nil)
   }
 
+  @Test func `a network policy is refused, unless it is stored or its Namespace is annotated`() throws {
+    let policy = try json("{'metadata': {'name': 'a'}, 'spec': {'podSelector': {}}}")
+    let waiving = try json("{'metadata': {'annotations': {'mesh-node.io/enforced-elsewhere': 'true'}}}")
+    func isRefused(over old: JSONValue?, in namespace: JSONValue?) -> Bool {
+      KubernetesAPITests.refusal {
+        try ObjectValidation.check(policy, replacing: old, as: resource("NetworkPolicy"), in: Catalog(), namespace: namespace)
+      } != nil
+    }
+    #expect(isRefused(over: nil, in: nil) && !isRefused(over: policy, in: nil) && !isRefused(over: nil, in: waiving))
+  }
+
   @Test func `selectors, containers and names are checked`() {
     #expect(refusal(of: Self.deployment, as: "Deployment") == nil)
     for (old, new) in [

@@ -77,7 +77,8 @@ struct GatewayReview {
     let audience = change.teams.contains(first.namespace) ? "more clients" : gain.audience
     // A team's login never blocks the change of another namespace.
     let lostLogin = unintended.first { loss in
-      loss.kind == .login && (!change.teams.contains(loss.namespace) || change.changed.contains { $0.key.namespace == loss.namespace })
+      loss.kind == .login
+        && (!change.teams.contains(loss.namespace) || change.changed.contains { $0.key.namespace == loss.namespace })
     }
     if let lostLogin, let remedy = remedy(forLossOf: lostLogin.owner, in: gain) {
       return Finding(

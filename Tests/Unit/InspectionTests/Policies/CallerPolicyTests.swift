@@ -49,6 +49,13 @@ import Testing
     #expect(try Self.rules(policy) == [Self.parsed(rule.utf8)])
   }
 
+  @Test func `the policy of a ServiceEntry is continued only for that entry`() throws {
+    var (policy, other) = (CallerPolicy(namespace: "shop", serviceEntry: "db"), Self.empty)
+    let stored = try Self.parsed(policy.json)
+    let adopted = [policy.adopt(stored), other.adopt(stored)]
+    #expect(adopted == [true, false] && stored["spec"]?["selector"] == nil)
+  }
+
   @Test func `a policy of the same name that means something else is not continued`() throws {
     var (policy, other) = (Self.empty, CallerPolicy(namespace: "shop", selecting: ("app", "DB")))
     let adopted = [policy.adopt(try Self.stored(#""action": "DENY""#)), other.adopt(try Self.stored(#""action": "ALLOW""#))]

@@ -141,11 +141,27 @@ import Testing
     #expect(effects(of: text) == [.open])
   }
 
+  @Test(arguments: open) func `a guard that lets another protocol pass is refused, unless it is stored`(text: String) {
+    func isRefused(over stored: String) -> Bool {
+      Plan(applying: Fixture.changeSet(text), to: Fixture.stored(stored), settings: Self.settings).hasErrors
+    }
+    #expect(isRefused(over: Self.scene) && !isRefused(over: Self.scene + text))
+  }
+
+  @Test func `a listener that opens a stored guard is refused, also beside that guard`() {
+    let custom: String = Self.custom(Self.at("plain"))
+    let wider: String = Self.gateway("plain", "HTTP", "TCP")
+    for text in [wider, wider + custom] {
+      let plan = Plan(applying: Fixture.changeSet(text), to: Fixture.stored(Self.scene + custom), settings: Self.settings)
+      #expect(plan.findings.filter { $0.code == "MESH0014" }.map(\.severity) == [.error])
+    }
+  }
+
   @Test(arguments: whole) func `a guard that judges all that it selects is not named`(text: String) {
     #expect(effects(of: text) == [])
   }
 
-  @Test func `a change that opens a gap in a stored guard is warned of, and a later one is not`() {
+  @Test func `a change that opens a gap in a stored guard is named, and a later one is not`() {
     let stored: String = Self.scene + Self.custom(Self.at("plain"))
     func codes(_ plan: Plan) -> [String] { plan.findings.filter { $0.object.hasSuffix("/guard") }.map(\.code) }
     let wider: ChangeSet = Fixture.changeSet(Self.gateway("plain", "HTTP", "TCP"))

@@ -197,8 +197,34 @@ import Testing
       "a", "tls: {frontend: {default: {validation: {caCertificateRefs: [{name: a}]}}}}",
       listener: "port: 443, protocol: TLS, tls: {certificateRefs: [{name: a}]}"),
   ])
-  func `a restriction of the network, or one that never runs, is dropped with a warning`(text: String) {
-    #expect(plan(text).findings.filter { $0.code == Finding.Code.droppedGuard }.map(\.severity) == [.warning])
+  func `a restriction of the network, or one that never runs, is refused`(text: String) {
+    #expect(plan(text).findings.filter { $0.code == Finding.Code.droppedGuard }.map(\.severity) == [.error])
+  }
+
+  @Test func `a Namespace waives its own network policies`() {
+    let waiving =
+      "{apiVersion: v1, kind: Namespace, metadata: {name: default, annotations: {\(UnenforcedGuard.waiver): 'true'}}}"
+    let own = Self.object("networking.k8s.io/v1", "NetworkPolicy", "podSelector: {}")
+    #expect(!plan(own, waiving).hasErrors && !plan(own, over: [waiving]).hasErrors)
+    #expect(plan(Self.object("networking.k8s.io/v1", "NetworkPolicy", "", in: "shop"), waiving).hasErrors)
+    #expect(plan(Self.object("projectcalico.org/v3", "GlobalNetworkPolicy", ""), waiving).hasErrors)
+    #expect(Fixture.changeSet(own).findings(over: []).hasErrors)
+    #expect(!Fixture.changeSet(own).findings(over: Fixture.changeSet(waiving).objects).hasErrors)
+  }
+
+  @Test(arguments: [
+    ("DENY", "methods", true), ("DENY", "notMethods", false), ("ALLOW", "methods", false), ("ALLOW", "notMethods", true),
+    ("AUDIT", "methods", false),
+  ])
+  func `a value that never matches is refused if it should keep calls out, unless it is stored`(
+    action: String, field: String, isRefused: Bool
+  ) {
+    let text = Self.object(
+      "security.istio.io/v1", "AuthorizationPolicy", "action: \(action), rules: [{to: [{operation: {\(field): [delete]}}]}]")
+    #expect(plan(text).hasErrors == isRefused)
+    #expect(plan(text.replacing("[delete]", with: "[delete, PUT]"), over: [text]).hasErrors == isRefused)
+    #expect(!plan(text, over: [text]).hasErrors)
+    #expect(!plan(text.replacing("name: a,", with: "name: a, labels: {chart: next},"), over: [text]).hasErrors)
   }
 
   // MARK: Policies that select nothing

@@ -1,3 +1,5 @@
+import Primitives
+
 /// Decides whether to reject a change because it contains access controls that the mesh cannot enforce.
 enum GuardAdmission {
   /// Returns the findings, except for unenforced access controls in objects that another controller serves, or that their

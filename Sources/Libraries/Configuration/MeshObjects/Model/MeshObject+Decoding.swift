@@ -53,7 +53,9 @@ struct DocumentDecoder {
       report.notEnforced(.root.field("kind"), "\(kind) objects of \(apiVersion) do nothing here yet")
       return .skipped(skipped(document, kind, isMesh: true))
     case .foreign:
-      if ForeignGuards.check(DocumentTree(document), apiVersion: apiVersion, kind: kind, defaultNamespace: defaultNamespace, into: &report) {
+      if ForeignGuards.check(
+        DocumentTree(document), apiVersion: apiVersion, kind: kind, defaultNamespace: defaultNamespace, into: &report)
+      {
         return .skipped(skipped(document, kind, isMesh: true))
       }
       if kind == "IstioOperator", DocumentTree(document)["spec"]["meshConfig"].exists {

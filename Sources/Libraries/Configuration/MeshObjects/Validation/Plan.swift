@@ -63,10 +63,13 @@ public struct Plan: Sendable {
         GuardAdmission.findings(changeSet.findings, of: changeSet.objects) { next[$0]?.object }
         + GuardAdmission.adopted(by: planned, in: next)
       // Stop if the change exceeds the budget: cross-object rules do work for each pair of items.
-      guard excess.isEmpty else { return GuardAdmission.findings(documentFindings, sparing: unchanged) + redactionErrors + excess }
+      guard excess.isEmpty else {
+        return GuardAdmission.findings(documentFindings, sparing: unchanged) + redactionErrors + excess
+      }
       let found =
         GuardAdmission.findings(
-          documentFindings + redactionErrors + ReferenceRules.check(changeSet, in: next, settings: settings), sparing: unchanged)
+          documentFindings + redactionErrors + ReferenceRules.check(changeSet, in: next, settings: settings), sparing: unchanged
+        )
         + TeamRules.findings(of: changeSet.objects, replacing: replaced, in: next, settings) { changeSet.places[$0] }
       gaps = GuardCoverage.gaps(ofGuardsBeside: changed, in: next, settings)
       let analyzed = ChangeAnalysis(changeSet, in: next, settings: settings).findings(besides: found)

@@ -64,16 +64,21 @@ struct AllowTarget {
   }
 
   /// A name without workloads is not always that of a stopped application, and a policy for its label would then guard nothing.
-  private static func selection(withoutWorkloads name: String, in namespace: String, _ snapshot: MeshSnapshot, _ control: ControlState)
+  private static func selection(
+    withoutWorkloads name: String, in namespace: String, _ snapshot: MeshSnapshot, _ control: ControlState
+  )
     throws(AdminFailure) -> Selection
   {
     let stored: [MeshObject] = control.objects.compactMap { key, record in
-      let isWanted: Bool = key.kind == ObjectKind.serviceEntry.rawValue || (key.kind == ObjectKind.service.rawValue && key.name == name)
+      let isWanted: Bool =
+        key.kind == ObjectKind.serviceEntry.rawValue || (key.kind == ObjectKind.service.rawValue && key.name == name)
       return key.namespace == namespace && isWanted ? try? MeshObject.decode(canonical: record.bytes) : nil
     }
     var entries: [String: [String]] = [:]
     for object in stored {
-      if case .service(let service) = object.spec, let selection = try selection(of: service, object.key, snapshot) { return selection }
+      if case .service(let service) = object.spec, let selection = try selection(of: service, object.key, snapshot) {
+        return selection
+      }
       if case .serviceEntry(let entry) = object.spec { entries[object.key.name] = entry.hosts.map { $0.lowercased() } }
     }
     let defining: [String] = entries.filter { $0.value.contains(name.lowercased()) }.keys.sorted()
@@ -97,15 +102,19 @@ struct AllowTarget {
   }
 
   /// The label by which a Service selects its workloads; nil if they register under its name.
-  private static func selection(of service: KubernetesService, _ key: ObjectKey, _ snapshot: MeshSnapshot) throws(AdminFailure) -> Selection? {
+  private static func selection(of service: KubernetesService, _ key: ObjectKey, _ snapshot: MeshSnapshot) throws(AdminFailure)
+    -> Selection?
+  {
     for label in PolicyAdvisor.selectingLabels {
       if let value = service.selector[label] { return .label(key: label, value: value) }
     }
     let hasOtherServers: Bool =
-      service.externalName != nil || snapshot.endpoints { $0.namespace == key.namespace && $0.name == key.name }.contains { $0.workload == nil }
+      service.externalName != nil
+      || snapshot.endpoints { $0.namespace == key.namespace && $0.name == key.name }.contains { $0.workload == nil }
     guard hasOtherServers || !service.selector.isEmpty else { return nil }
     throw AdminFailure.invalid(
-      "the \(key) has no running workload, and selects none by the label 'app'; start one, or write an AuthorizationPolicy with targetRefs")
+      "the \(key) has no running workload, and selects none by the label 'app'; start one, or write an AuthorizationPolicy with targetRefs"
+    )
   }
 }
 

@@ -187,7 +187,9 @@ struct CallerAdmission {
 }
 
 extension AllowTarget {
-  fileprivate var policyKey: RecordKey { RecordKey(ObjectKey(kind: .authorizationPolicy, namespace: namespace, name: policyName)) }
+  fileprivate var policyKey: RecordKey {
+    RecordKey(ObjectKey(kind: .authorizationPolicy, namespace: namespace, name: policyName))
+  }
 
   fileprivate func call(from caller: String, port: UInt16, to workload: WorkloadFacts? = nil) -> RecordedCall {
     let called = workload ?? workloads.first

@@ -7,7 +7,10 @@ struct ObjectValidation {
   private var causes: [StatusError.Cause] = []
 
   /// - Parameter namespace: the stored Namespace of the object, if there is one.
-  static func check(_ object: JSONValue, replacing old: JSONValue?, as resource: Resource, in catalog: Catalog, namespace: @autoclosure () -> JSONValue? = nil) throws {
+  static func check(
+    _ object: JSONValue, replacing old: JSONValue?, as resource: Resource, in catalog: Catalog,
+    namespace: @autoclosure () -> JSONValue? = nil
+  ) throws {
     var validation = ObjectValidation()
     validation.checkMetadata(object, allowsAnyName: resource.inertKind == .rights)
     validation.causes += PodRules(object, as: resource).causes

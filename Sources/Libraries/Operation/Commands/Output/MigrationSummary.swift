@@ -62,7 +62,8 @@ struct MigrationSummary {
         : "In force: \(inForce) of \(served) objects that Istio would serve (\(inForce * 100 / served) %)."
     ]
     let guards = verdict.objects.count {
-      $0.outcome == .notIstios && $0.causes.contains { [Finding.Code.unenforcedGuard, Finding.Code.droppedGuard].contains($0.code) }
+      $0.outcome == .notIstios
+        && $0.causes.contains { [Finding.Code.unenforcedGuard, Finding.Code.droppedGuard].contains($0.code) }
     }
     if guards > 0 { lines.append("Access controls of other products, which `apply` refuses: \(guards).") }
     if unrendered > 0 { lines.append("Not judged, since they are templates or patches: \(unrendered).") }

@@ -88,7 +88,10 @@ struct UnjudgedProtocols {
     /// Lists the ports with a fate: either those that never carry HTTP (`opaque`), or those whose protocol is undeclared.
     func found(_ fate: Fate, opaque: Bool) -> String? { Self.words(portsByFate[fate]?.filter { $0.isOpaque == opaque } ?? []) }
     var gaps: [GuardGap] = []
-    func add(_ effect: GuardGap.Effect, _ reason: String, hint: String?, _ severity: Finding.Severity = .warning, isRefused: Bool = false) {
+    func add(
+      _ effect: GuardGap.Effect, _ reason: String, hint: String?, _ severity: Finding.Severity = .warning,
+      isRefused: Bool = false
+    ) {
       gaps.append(
         GuardGap(
           effect, of: object.key, code: Finding.Code.unjudgedProtocol, at: .spec, "\(subject) judges only HTTP, \(reason)",
@@ -101,7 +104,9 @@ struct UnjudgedProtocols {
     } else if let beside = found(.beside, opaque: true) {
       if ports.allSatisfy(\.isOpaque) {
         // A RequestAuthentication that requires no token keeps nobody out.
-        add(.unattached, "and the policy selects only \(beside)", hint: "use an ALLOW or DENY policy", isRefused: object.key.kind == .authorizationPolicy)
+        add(
+          .unattached, "and the policy selects only \(beside)", hint: "use an ALLOW or DENY policy",
+          isRefused: object.key.kind == .authorizationPolicy)
       } else if object.key.kind == .authorizationPolicy {
         add(.remark, "so its rules do not apply to \(beside)", hint: nil, .info)
       }

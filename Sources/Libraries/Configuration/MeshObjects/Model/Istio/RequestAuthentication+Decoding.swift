@@ -65,7 +65,8 @@ extension RequestAuthentication.Rule: FieldDecodable {
       return
     }
     if keys.contains(where: { $0["d"] != nil }) {
-      fields.report.refuseNew(fields.path / "jwks", "holds a private key", hint: "publish public keys only", code: Finding.Code.schemaWarning)
+      fields.report.refuseNew(
+        fields.path / "jwks", "holds a private key", hint: "publish public keys only", code: Finding.Code.schemaWarning)
     }
     if let problem = KeySetForm.problem(jwks) {
       fields.report.warning(

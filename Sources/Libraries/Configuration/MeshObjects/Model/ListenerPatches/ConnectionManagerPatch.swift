@@ -139,8 +139,8 @@ struct ConnectionManagerPatch {
     }
     if fields.envoyBool("enabled") == false {
       fields.report.refuseNew(
-        fields.path / "enabled", "upgrades pass, although this forbids them",
-        hint: "write an AuthorizationPolicy that denies request.headers[upgrade] instead; \(UnenforcedGuard.waiverHint)",
+        fields.path / "enabled", "upgrades pass; write an AuthorizationPolicy that denies request.headers[upgrade] instead",
+        hint: UnenforcedGuard.waiverHint,
         code: Finding.Code.notEnforced)
     }
     return nil

@@ -227,7 +227,8 @@ extension ProxyDefaults: FieldDecodable {
     for (name, value) in fields.tree("proxyMetadata").entries where name != "OTEL_RESOURCE_ATTRIBUTES" {
       let path = fields.path / "proxyMetadata" / name
       if name == "METRICS_LOCALHOST_ACCESS_ONLY", value.isTrue {
-        fields.report.dropped(path, "other hosts can read the metrics", hint: "close their port in the hosts' firewalls", isRefused: false)
+        fields.report.dropped(
+          path, "other hosts can read the metrics", hint: "close their port in the hosts' firewalls", isRefused: false)
       } else {
         fields.report.idle(path)
       }
