@@ -220,9 +220,9 @@ def test_helm(cluster, name, driver):
     server = [f"{os.path.dirname(cluster.program)}/BookinfoDemo", "details", "--port", "9097", "--address", cluster.addresses["n1"]]
     process = cluster.run("shop", 9097, server, node="n1", options=["--namespace", namespace])
     eventually(lambda: api("GET", f"/api/v1/namespaces/{namespace}/services")["items"], "the workload is registered")
-    kubectl = cluster.kubectl("-n", namespace)
+    kubectl = cluster.kubectl()
     closed = {"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "closed"}, "spec": {"podSelector": {}}}
-    kubectl("create -f -", stdin=closed, status=1, says="MESH0011")
+    kubectl(f"create -n {namespace} -f -", stdin=closed, status=1, says="MESH0011")
     kubectl(f"annotate namespace {namespace} mesh-node.io/enforced-elsewhere=true")
     for line, seconds in ((f"install a {chart} --create-namespace --set seconds=1 --wait-for-jobs", 1), (f"upgrade a {chart} --set seconds=2", 2), ("rollback a 1", 1)):
         said = program(f"{line} --wait")
