@@ -386,17 +386,20 @@ private struct Scene {
 
   @Test func `a login admits every user only by an asterisk, or as it is stored`() throws {
     var scene = Scene()
-    var open = Scene.exposure()
-    (open.options.provider, open.options.clientID, open.options.clientSecret) = ("https://id.test", "a", [ASCII.asterisk])
+    var unlisted = Scene.exposure()
+    (unlisted.options.provider, unlisted.options.clientID, unlisted.options.clientSecret) = (
+      "https://id.test", "a", [ASCII.asterisk]
+    )
     func refusals(_ exposure: Exposure) -> [String] {
       ExposurePlan(exposure, hosts: [Scene.host], among: scene.objects).change.refusals
     }
-    #expect(refusals(open).contains { $0.contains("--allow-user '*'") })
-    var meant = open
+    #expect(refusals(unlisted).contains { $0.contains("--allow-user '*'") })
+    var meant = unlisted
     meant.options.users = ["*"]
-    #expect(try scene.expose(meant).refusals == [])
-    #expect(refusals(open) == [] && !scene.objects.contains { $0.key.kind == .authorizationPolicy })
-    open.options.provider = "https://other.test"
-    #expect(refusals(open).count == 1)
+    let change = try scene.expose(meant)
+    #expect(change.refusals == [])
+    #expect(refusals(unlisted) == [] && !scene.objects.contains { $0.key.kind == .authorizationPolicy })
+    unlisted.options.provider = "https://other.test"
+    #expect(refusals(unlisted).count == 1)
   }
 }
