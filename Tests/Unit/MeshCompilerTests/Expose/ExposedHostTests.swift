@@ -367,4 +367,23 @@ private struct Scene {
     try scene.login("second", "{kind: HTTPRoute, name: b-test}")
     #expect(try scene.expose(Scene.exposure(), host: "b.test").remarks == [])
   }
+
+  @Test func `a login admits every user only by an asterisk, or as it is stored`() throws {
+    var scene = Scene()
+    var unlisted = Scene.exposure()
+    (unlisted.options.provider, unlisted.options.clientID, unlisted.options.clientSecret) = (
+      "https://id.test", "a", [ASCII.asterisk]
+    )
+    func refusals(_ exposure: Exposure) -> [String] {
+      ExposurePlan(exposure, hosts: [Scene.host], among: scene.objects).change.refusals
+    }
+    #expect(refusals(unlisted).contains { $0.contains("--allow-user '*'") })
+    var meant = unlisted
+    meant.options.users = ["*"]
+    let change = try scene.expose(meant)
+    #expect(change.refusals == [])
+    #expect(refusals(unlisted) == [] && !scene.objects.contains { $0.key.kind == .authorizationPolicy })
+    unlisted.options.provider = "https://other.test"
+    #expect(refusals(unlisted).count == 1)
+  }
 }
