@@ -10,6 +10,7 @@ import Transport
 /// Serves remote queries about this node's data plane.
 public distributed actor ProxyActor: MeshActor {
   public static let name = "proxy"
+  public static let errorTypes: [any (Error & Codable).Type] = [UnstoredRevision.self]
   public static let targets = [
     MeshTarget("awaitServing(revision:)", order: .concurrent) { (actor: ProxyActor, revision: UInt64) in
       try await actor.awaitServing(revision: revision)
@@ -37,13 +38,18 @@ public distributed actor ProxyActor: MeshActor {
   private let traffic: TrafficRecorder
   private let replaced: ReplacedProcesses
   private let fetchMissing: @Sendable () async -> Void
+  private let awaitStored: @Sendable (UInt64) async throws -> Void
   private let releaseReport: @Sendable (ReleaseQuestion) -> ReleaseReport?
 
-  /// - Parameter fetchMissing: returns when what the served revision refers to, such as Secrets and key sets, is served too.
+  /// - Parameters:
+  ///   - fetchMissing: returns when what the served revision refers to, such as Secrets and key sets, is served too.
+  ///   - awaitStored: returns when a served revision is on the disk.
   package init(
     publisher: SnapshotPublisher, traffic: TrafficRecorder, replaced: ReplacedProcesses, actorSystem: SocketActorSystem,
-    releaseReport: @escaping @Sendable (ReleaseQuestion) -> ReleaseReport?, fetchMissing: @escaping @Sendable () async -> Void
+    releaseReport: @escaping @Sendable (ReleaseQuestion) -> ReleaseReport?, fetchMissing: @escaping @Sendable () async -> Void,
+    awaitStored: @escaping @Sendable (UInt64) async throws -> Void
   ) {
+    self.awaitStored = awaitStored
     self.replaced = replaced
     self.fetchMissing = fetchMissing
     self.releaseReport = releaseReport
@@ -53,10 +59,15 @@ public distributed actor ProxyActor: MeshActor {
   }
 
   /// Waits until this node's proxy threads serve the revision or a later one, and returns the revision served.
+  ///
+  /// A node that restarts alone serves what is on its disk, so this also waits until the revision is stored.
+  ///
+  /// - Throws: `UnstoredRevision` if the disk refuses it.
   public distributed func awaitServing(revision: UInt64) async throws -> UInt64 {
     let served = try await publisher.awaitServing(revision: revision)
     await fetchMissing()
     try await replaced.awaitServing(revision: revision)
+    try await awaitStored(revision)
     return served
   }
 

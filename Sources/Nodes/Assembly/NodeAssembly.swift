@@ -165,7 +165,8 @@ extension NodeParts {
   /// The actors that other nodes call. The system holds them weakly.
   func actors(
     _ system: SocketActorSystem, _ cluster: ClusterRuntime, _ snapshots: SnapshotPublisher, _ features: ServedFeatures,
-    _ traffic: TrafficRecorder, _ secrets: SecretFetcher, _ keySets: JWKSCache, borrowingFor proxy: ProxyRuntime
+    _ traffic: TrafficRecorder, _ secrets: SecretFetcher, _ keySets: JWKSCache, _ lastKnown: LastKnownState,
+    borrowingFor proxy: ProxyRuntime
   ) -> [any MeshActor] {
     let wallSeconds: @Sendable () -> Int64 = { [clock] in clock.seconds }
     let decided: RemoteDecision.Report = { [audit] in audit?.note($0) }
@@ -177,6 +178,8 @@ extension NodeParts {
         // Fetch key sets now, since a new rule refuses valid tokens until its keys arrive.
         await keySets.follow(snapshots)
         if await keySets.settle() { await snapshots.refresh() }
+      } awaitStored: {
+        try await lastKnown.awaitStored(revision: $0)
       },
       CredentialActor(cluster: cluster, snapshots: snapshots, authority: authority, clock: clock, actorSystem: system),
       ConfigActor(

@@ -104,8 +104,9 @@ actor NodeRuntime {
       cluster: cluster, system: system, snapshots: snapshots, directory: "\(parts.directory)/pki", report: { log.warning($0) })
     let keySets = parts.keySets(
       for: snapshots, features.keyServers, allowlist, resolvingBy: proxy, on: loop, seed: seeds.next())
+    lastKnown = LastKnownState(cluster: cluster, storage: parts.storage, clock: clock, remembered: parts.remembered)
     actors =
-      parts.actors(system, cluster, snapshots, features, ownTraffic, secretFetcher, keySets, borrowingFor: proxy) + [
+      parts.actors(system, cluster, snapshots, features, ownTraffic, secretFetcher, keySets, lastKnown, borrowingFor: proxy) + [
         ModuleActor(loader: modules, actorSystem: system),
         RelayActor(cluster: cluster, traffic: meshTraffic, actorSystem: system),
       ]
@@ -118,7 +119,6 @@ actor NodeRuntime {
     discovery = DiscoveryRole(
       parts: parts, access: access,
       discovery: DiscoveryActor(cluster: cluster, snapshots: snapshots, actorSystem: system), discoveryWakeup: discoveryWakeup)
-    lastKnown = LastKnownState(cluster: cluster, storage: parts.storage, clock: clock, remembered: parts.remembered)
     let bundles = parts.bundles(for: snapshots, resolvingBy: proxy, on: loop, seed: seeds.next())
     documents = FetchedDocuments(
       bundles: bundles, keySets: keySets, modules: modules, features: features, proxy: proxy, snapshots: snapshots, clock: clock

@@ -39,6 +39,20 @@ extension ProcessTests {
       #expect(kept.contains("before") && kept.contains("after"))
     }
 
+    @Test func aChangeThatWasWaitedForOutlastsACrashWithoutTheOthers() throws {
+      let cluster = try TestCluster()
+      try cluster.initialize()
+      try cluster.startAll()
+      // The second change falls into the pause that follows the first one's save.
+      for name in ["one", "two"] { try #require(try apply(name, cluster, node: "n1")) }
+      try cluster.process("n3").signal(SIGKILL)
+      let revision = try cluster.status("n1").revision
+      for node in ["n1", "n2"] { try cluster.process(node).signal(SIGKILL) }
+      for node in cluster.names { try cluster.process(node).ended() }
+      try cluster.start("n3")
+      try eventually("n3 to serve revision \(revision) alone") { try cluster.status("n3").servedRevision == revision }
+    }
+
     @Test func aChangeWritesWhatItChangesNotAllThatTheNodeRemembers() throws {
       let cluster = try TestCluster(nodes: 1)
       try cluster.initialize()

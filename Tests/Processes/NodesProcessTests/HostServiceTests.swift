@@ -99,10 +99,17 @@ extension ProcessTests {
         #expect(healthy.contains("\n" + line))
       }
       try limitFiles("0")
-      _ = try cluster.command(["apply", "-f", "-"], node: "n1", input: TestConfiguration.rule("more"))
+      func apply() throws -> (status: Int, output: String) {
+        let done = try cluster.command(
+          ["apply", "--wait", "--timeout", "50s", "-f", "-"], node: "n1", input: TestConfiguration.rule("more"))
+        return (Int(done.status), done.output)
+      }
+      let unstored = try apply()
+      #expect(unstored.status == 1 && unstored.output.contains("n3 serves the change but could not store it"), "\(unstored)")
       try eventually("n1 to tell of it") { try isTold() && cluster.metrics("n3").contains("\nmesh_storage_failed 1\n") }
       try limitFiles("unlimited")
       try eventually("n1 to tell of it no more") { try !isTold() }
+      #expect(try apply().status == 0)
     }
 
     @Test func `the history names the user who applied`() throws {

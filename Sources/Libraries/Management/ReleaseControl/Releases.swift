@@ -180,7 +180,7 @@ package struct Releases: Sendable {
       throw AdminFailure(code: .notFound, message: "the Canary of \(service) was deleted meanwhile")
     }
     audit?.note(record, revision: report.revision) { [client] in client?.add(to: &$0) }
-    let lagging = report.lagging.isEmpty ? [] : ["not yet served by \(report.lagging.joined(separator: ", "))"]
+    let lagging = report.lagging.isEmpty ? [] : report.shortfalls
     return ReleaseReply(
       release: await info(record, view),
       warnings: report.findings.filter { $0.level == "warning" }.map { "\($0.field): \($0.message)" } + lagging)

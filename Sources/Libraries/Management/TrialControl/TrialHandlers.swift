@@ -45,7 +45,9 @@ package struct TrialHandlers: Sendable {
     if let index = trials.firstIndex(where: { "\($0.number)" == query["served"] }), let revision = trials[index].revision,
       !cluster.isWorker
     {
-      trials[index].lagging = await propagation.wait(for: revision, deadline: .now + Self.timeout).lagging.map(\.string)
+      let outcome = await propagation.wait(for: revision, deadline: .now + Self.timeout)
+      trials[index].lagging = (outcome.lagging + outcome.unstored.keys).sorted().map(\.string)
+      trials[index].unstored = UnstoredChange.list(outcome.unstored)
     }
     return trials
   }

@@ -11,6 +11,8 @@ public struct RevisionPropagation: Sendable {
     public var serving: [NodeName] = []
     /// Live nodes that did not confirm the revision in time.
     public var lagging: [NodeName] = []
+    /// Nodes that serve the revision but could not store it, with the reasons. They are in neither list above.
+    public var unstored: [NodeName: String] = [:]
     /// The members not reached, because they have stopped or are unreachable. The latter may still serve an older revision.
     public var unreached: [Unreached] = []
     /// Ports that nodes of `serving` could not open.
@@ -25,8 +27,11 @@ public struct RevisionPropagation: Sendable {
   private enum Answer {
     case serves([UnopenedPort])
     case lags
+    case unstored(reason: String)
     case gone(MemberState)
   }
+
+  private static let reasonLengthMax: Int = 512
 
   private let cluster: ClusterRuntime
   private let system: SocketActorSystem
@@ -36,7 +41,7 @@ public struct RevisionPropagation: Sendable {
     self.system = system
   }
 
-  /// Waits until every live node serves the revision, at most until the deadline.
+  /// Waits until every live node serves the revision and has stored it, at most until the deadline.
   public func wait(for revision: UInt64, deadline: ContinuousClock.Instant) async -> Outcome {
     let members = cluster.view.shownMembers(at: EventLoop.monotonicNow())
     var outcome = Outcome()
@@ -59,6 +64,7 @@ public struct RevisionPropagation: Sendable {
         outcome.serving.append(reply.key)
         if !unopened.isEmpty { outcome.unopened[reply.key] = unopened }
       case .lags: outcome.lagging.append(reply.key)
+      case .unstored(let reason): outcome.unstored[reply.key] = reason
       case .gone(let state): outcome.unreached.append(Unreached(node: reply.key, state: state))
       }
     }
@@ -85,12 +91,20 @@ public struct RevisionPropagation: Sendable {
 
   private func answer(of node: NodeName, about revision: UInt64, _ deadline: ContinuousClock.Instant) async -> Answer {
     while ContinuousClock.now < deadline {
-      let served: UInt64? = await result(by: deadline) {
-        try? await RemoteCall.with(timeout: ContinuousClock.now.duration(to: deadline)) {
-          try await ProxyActor.on(node, using: system).awaitServing(revision: revision)
-        }
+      let served: Result<UInt64, UnstoredRevision>? = await result(by: deadline) {
+        do {
+          let served: UInt64 = try await RemoteCall.with(timeout: ContinuousClock.now.duration(to: deadline)) {
+            try await ProxyActor.on(node, using: system).awaitServing(revision: revision)
+          }
+          return .success(served)
+        } catch { return (error as? UnstoredRevision).map { .failure($0) } }
       }
-      if let served, served >= revision { return await unopenedPorts(of: node, deadline).map(Answer.serves) ?? .lags }
+      switch served {
+      case .success(let number)? where number >= revision:
+        return await unopenedPorts(of: node, deadline).map(Answer.serves) ?? .lags
+      case .failure(let failure)?: return .unstored(reason: String(failure.reason.prefix(Self.reasonLengthMax)))
+      case .success?, nil: break
+      }
       let state = cluster.view.member(node)?.state ?? .left
       if !state.isLive { return .gone(state) }
       try? await Task.sleep(for: .milliseconds(50))

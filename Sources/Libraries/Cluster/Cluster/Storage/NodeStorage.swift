@@ -92,21 +92,22 @@ public final class NodeStorage: Sendable {
     background.run { completion(self.withLocalStore { try $0.set(key, value) }) }
   }
 
-  /// Saves a full `ControlState.snapshot` to serve from after a restart. Returns false if the write fails.
-  public func keep(_ state: [UInt8]) async -> Bool { await writeInBackground { try $0.keep(state) } }
+  /// Saves a full `ControlState.snapshot` to serve from after a restart.
+  public func keep(_ state: [UInt8]) async throws { try await writeInBackground { try $0.keep(state) } }
 
-  /// Saves the entries applied since the last saved state. Returns false if the write fails.
-  public func keep(_ entries: [LogEntry]) async -> Bool { await writeInBackground { try $0.keep(entries) } }
+  /// Saves the entries applied since the last saved state.
+  public func keep(_ entries: [LogEntry]) async throws { try await writeInBackground { try $0.keep(entries) } }
 
   /// Saves other nodes' registry entries that changed since the last call. A failed write is retried with the next call.
   public func keep(_ registry: Registry, wallSeconds: Int64) async {
-    _ = await writeInBackground { try $0.keep(registry, wallSeconds: wallSeconds) }
+    try? await writeInBackground { try $0.keep(registry, wallSeconds: wallSeconds) }
   }
 
-  private func writeInBackground(_ body: @escaping @Sendable (LocalStore) throws -> Void) async -> Bool {
-    await withCheckedContinuation { done in
-      background.run { done.resume(returning: self.withLocalStore(body) == nil) }
+  private func writeInBackground(_ body: @escaping @Sendable (LocalStore) throws -> Void) async throws {
+    let failure: (any Error)? = await withCheckedContinuation { done in
+      background.run { done.resume(returning: self.withLocalStore(body)) }
     }
+    if let failure { throw failure }
   }
 
   /// Loads the saved registry entries. It blocks, so use it only at start-up.

@@ -18,7 +18,8 @@ extension ApplyReport {
     }
     let closed = Set(failed.map(\.node))
     serving = outcome.serving.map(\.string).filter { !closed.contains($0) }
-    lagging = (outcome.lagging.map(\.string) + closed).sorted()
+    lagging = (outcome.lagging.map(\.string) + closed + outcome.unstored.keys.map(\.string)).sorted()
+    unstored = UnstoredChange.list(outcome.unstored)
     unopened = failed.isEmpty ? nil : failed
     unreached =
       outcome.unreached.isEmpty ? nil : outcome.unreached.map { UnreachedNode(node: $0.node.string, state: "\($0.state)") }

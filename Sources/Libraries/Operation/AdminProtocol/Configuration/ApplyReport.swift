@@ -1,4 +1,5 @@
 import MeshObjects
+import Primitives
 
 /// The answer to apply and delete.
 public struct ApplyReport: Codable, Sendable, Hashable {
@@ -13,6 +14,8 @@ public struct ApplyReport: Codable, Sendable, Hashable {
   /// Set with `wait`: the ports that lagging nodes failed to open, and the members that were not waited for.
   public var unopened: [UnopenedPortInfo]?
   public var unreached: [UnreachedNode]?
+  /// Set with `wait`: the lagging nodes that serve the revision, but could not store it.
+  public var unstored: [UnstoredChange]?
   /// The recorded calls that the change would newly deny; nil if it touches no policy.
   public var recordedCalls: PolicyCheckAnswer?
 
@@ -34,8 +37,8 @@ public struct ApplyReport: Codable, Sendable, Hashable {
 
   /// For people: the nodes that do not serve the change, each with the reason.
   public var shortfalls: [String] {
-    let closed = Set((unopened ?? []).map(\.node))
-    let late = lagging.filter { !closed.contains($0) }
+    let explained = Set((unopened ?? []).map(\.node) + (unstored ?? []).map(\.node))
+    let late = lagging.filter { !explained.contains($0) }
     let lateLines: [String] = late.isEmpty ? [] : ["not yet served by \(late.joined(separator: ", "))"]
     let unopenedLines: [String] = (unopened ?? []).map {
       let owner = $0.gateways.isEmpty ? "a Sidecar" : "Gateway \($0.gateways.joined(separator: ", "))"
@@ -44,8 +47,21 @@ public struct ApplyReport: Codable, Sendable, Hashable {
     let unreachedLines: [String] = (unreached ?? []).map {
       $0.state == "left" ? "\($0.node) has stopped" : "not reached: \($0.node) (\($0.state))"
     }
-    return lateLines + unopenedLines + unreachedLines
+    return lateLines + (unstored ?? []).map(\.sentence) + unopenedLines + unreachedLines
   }
+}
+
+/// A node that serves a change, but could not write it to its disk.
+public struct UnstoredChange: Codable, Sendable, Hashable {
+  public var node: String
+  public var reason: String
+
+  /// Nil if there are none.
+  public static func list(_ reasons: [NodeName: String]) -> [UnstoredChange]? {
+    reasons.isEmpty ? nil : reasons.sorted { $0.key < $1.key }.map { UnstoredChange(node: $0.key.string, reason: $0.value) }
+  }
+
+  public var sentence: String { "\(node) serves the change but could not store it, so a restart may undo it there: \(reason)" }
 }
 
 /// A node that a change did not reach.

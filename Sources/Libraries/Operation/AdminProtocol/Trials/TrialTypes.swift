@@ -55,6 +55,8 @@ public struct TrialInfo: Codable, Sendable, Hashable {
   public var revision: UInt64?
   /// The live nodes that do not yet serve `revision`. Set only if the client waited for it.
   public var lagging: [String]?
+  /// The lagging nodes that serve `revision`, but could not store it.
+  public var unstored: [UnstoredChange]?
   /// Whether the trial was dropped because requests failed.
   public var blamesRequests: Bool
 

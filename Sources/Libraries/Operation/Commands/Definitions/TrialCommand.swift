@@ -145,7 +145,9 @@ extension TrialInfo {
       let hint = blamesRequests ? "; for the failed requests: mesh-node explain --latest" : ""
       return [outcome, "the configuration is unchanged\(hint)"]
     }
-    let late = (lagging ?? []).joined(separator: ", ")
-    return [outcome, "revision \(revision)"] + (late.isEmpty ? [] : [Terminal.styled("not yet served by \(late)", .yellow)])
+    let unstored: [UnstoredChange] = unstored ?? []
+    let late: [String] = (lagging ?? []).filter { node in !unstored.contains { $0.node == node } }
+    let shortfalls: [String] = (late.isEmpty ? [] : ["not yet served by \(late.joined(separator: ", "))"]) + unstored.map(\.sentence)
+    return [outcome, "revision \(revision)"] + shortfalls.map { Terminal.styled(Terminal.clean($0), .yellow) }
   }
 }
