@@ -39,7 +39,7 @@ extension ProcessTests {
         ], log: cluster.logPath("bundle-server"))
       defer { server.signal(SIGKILL) }
       try eventually("openssl s_server") { cluster.log("bundle-server").contains("ACCEPT") }
-      try apply("[{spiffeBundleUrl: 'https://\(address):9443/bundle.json'}]", cluster)
+      try apply("[{spiffeBundleUrl: 'https://\(address):9443/bundle.json', trustDomains: [cluster.local]}]", cluster)
       try eventually("the bundle's authority to be trusted") { try Self.isAccepted(caller, at: address) }
       #expect(cluster.log("n1").contains("/bundle.json has 1 authority, sequence 7"))
       #expect(try cluster.metrics("n1").contains("mesh_spiffe_bundle_authorities"))

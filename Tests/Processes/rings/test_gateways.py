@@ -3,6 +3,7 @@
 import contextlib
 import http.client
 import json
+import pathlib
 import signal
 import socket
 import ssl
@@ -206,6 +207,36 @@ def issue(site, name, identity=None, authority=None):
             "-addext", "keyUsage=critical,digitalSignature", "-addext", "extendedKeyUsage=serverAuth,clientAuth",
             "-addext", f"subjectAltName=URI:spiffe://cluster.local/ns/{identity}"]
     site.make_certificate(name, f"/O={name}", options=["-days", "2", *(leaf if authority else ["-addext", "keyUsage=critical,keyCertSign"])])
+
+
+def test_a_gateway_refuses_the_clients_that_its_secret_revokes(site):
+    def read(name):
+        return pathlib.Path(site.directory, name).read_text()
+
+    def is_served(client):
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+        context.load_cert_chain(f"{site.directory}/{client}.crt", f"{site.directory}/{client}.key")
+        with contextlib.suppress(OSError), socket.create_connection((site.addresses["n1"], 8444), 30) as plain:
+            with context.wrap_socket(plain, server_hostname="revoking.test") as secure:
+                secure.sendall(b"GET / HTTP/1.1\r\nhost: revoking.test\r\n\r\n")
+                return secure.recv(100).startswith(b"HTTP/1.1 ")
+        return False
+
+    site.make_certificate("revoking", "/O=revoking")
+    for client in "kept", "revoked":
+        issue(site, client, f"far/sa/{client}", "revoking")
+    pathlib.Path(site.directory, "index").touch()
+    pathlib.Path(site.directory, "ca.cnf").write_text("[ca]\ndefault_ca=own\n[own]\ndatabase=index\ndefault_md=sha256\ndefault_crl_days=2\n")
+    for action in "-revoke revoked.crt", "-gencrl -out revoking.crl":
+        subprocess.run(f"openssl ca -config ca.cnf -cert revoking.crt -keyfile revoking.key {action}".split(), cwd=site.directory, check=True)
+    server = {"port": {"number": 8444, "name": "https", "protocol": "HTTPS"}, "hosts": ["revoking.test"],
+              "tls": {"mode": "MUTUAL", "credentialName": "revoking"}}
+    gateway = f"{ISTIO}\nkind: Gateway\nmetadata: {{name: revoking}}\nspec: {json.dumps({'selector': {'istio': 'ingressgateway'}, 'servers': [server]})}"
+    values = {"tls.crt": read("kept.crt"), "tls.key": read("kept.key"), "ca.crt": read("revoking.crt")}
+    for more, expected in ({}, [True, True]), ({"ca.crl": read("revoking.crl")}, [True, False]):
+        site.apply({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "revoking", "namespace": "istio-system"}, "stringData": values | more}, gateway)
+        assert [is_served("kept"), is_served("revoked")] == expected
 
 
 def body_by_http2(tls):

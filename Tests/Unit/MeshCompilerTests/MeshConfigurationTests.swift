@@ -52,6 +52,8 @@ import Testing
     ("defaultHttpRetryPolicy: {attempts: 1, retryOn: sometimes}", "retry condition"), ("[", "line "),
     ("defaultServiceExportTo: ['*', a]", "together"), ("trustDomainAliases: ['a b']", "not a trust domain"),
     ("caCertificates: [{pem: nonsense}]", "not a certificate"),
+    ("caCertificates: [{pem: \"-----BEGIN CERTIFICATE-----\\n-----BEGIN X509 CRL-----\"}]", "revocation lists"),
+    ("caCertificates: [{spiffeBundleUrl: 'https://a.example'}]", "add trustDomains"),
     ("caCertificates: [{spiffeBundleUrl: 'http://a.example'}]", "not an https URL"),
     ("caCertificates: [{spiffeBundleUrl: 'https://u:p@a.example'}]", "a user or a password"),
     ("caCertificates: [{pem: '-----BEGIN CERTIFICATE-----', spiffeBundleUrl: 'https://a'}]", "exclude each other"),
@@ -65,6 +67,13 @@ import Testing
   func `mistakes are errors that name the field`(mesh: String, expected: String) {
     let errors = findings(mesh).filter { $0.severity == .error }
     #expect(errors.contains { "\($0)".contains(expected) && $0.path.description.hasPrefix("data.mesh") }, "\(errors)")
+  }
+
+  @Test func `a stored bundle without trust domains stays in force`() throws {
+    let changes = Fixture.changeSet(Self.configMap("caCertificates: [{spiffeBundleUrl: 'https://a.example'}]"))
+    #expect(changes.findings.filter { $0.severity == .error }.map(\.sparesStored) == [true])
+    let stored = try MeshObject.decode(canonical: try #require(changes.objects.first).canonical)
+    #expect(MeshConfiguration.of(stored)?.caCertificates.map(\.trustDomains) == [[]])
   }
 
   @Test func `another ConfigMap is plain data`() {
@@ -263,7 +272,7 @@ import Testing
       - pem: "\(pem)"
       - {pem: "\(pem)", trustDomains: [other]}
       - {spiffeBundleUrl: 'https://Spire.Example', trustDomains: [old.example]}
-      - {spiffeBundleUrl: 'https://spire.example:443/'}
+      - {spiffeBundleUrl: 'https://spire.example:443/', trustDomains: [far.example]}
       meshMTLS: {minProtocolVersion: TLSV1_3, ecdhCurves: [P-256]}
       protocolDetectionTimeout: 3s
       dnsRefreshRate: 5s
@@ -275,7 +284,7 @@ import Testing
     let settings = try compile(mesh).snapshot.settings
     #expect(settings.workloadTLS.aliases == ["old.example"] && settings.workloadTLS.curves == ["P-256"])
     let authorities = settings.workloadTLS.authorities
-    #expect(authorities.map(\.trustDomains) == [[], ["other"], ["old.example"], []])
+    #expect(authorities.map(\.trustDomains) == [[], ["other"], ["old.example"], ["far.example"]])
     #expect(authorities.bundleURLs.map(\.description) == ["https://spire.example/"])
     #expect(settings.protocolDetectionTimeout == .seconds(3) && settings.dnsRefreshRate == .seconds(5))
     #expect(settings.proxy.terminationDrain == .seconds(7) && settings.proxy.drain == .seconds(8))

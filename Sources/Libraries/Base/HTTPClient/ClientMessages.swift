@@ -52,10 +52,18 @@ extension HTTPClient {
     public var version = Version.http11
     /// The CAs that are trusted for `https` servers.
     public var trust = TLSTrust.system
+    var revocations: [RevocationList] = []
     /// The addresses that may be dialled. This also applies to redirect targets.
     public var addresses = AddressRule.anywhere
 
     public init(bodyBytesMax: Int = 1 << 20) { self.bodyBytesMax = bodyBytesMax }
+
+    /// Trusts only the CAs of a PEM text, and heeds the revocation lists in it. After an error, no server is trusted.
+    public mutating func trustOnly(pem: [UInt8]) throws(CertificateError) {
+      trust = .authorities([])
+      revocations = try RevocationList.among(authorities: pem)
+      trust = .authorities(try Certificate.parse(pem: pem))
+    }
   }
 }
 

@@ -53,7 +53,9 @@ public struct HTTPClient: Sendable {
     if request.url.isSecure {
       do throws(TLSError) {
         // Create a new context each time, because it may contain the system's CAs, which can change.
-        context = try .client(identity: nil, trust: rules.trust, protocols: [rules.version.name], minimum: .tls12)
+        var options = TLSOptions()
+        options.revocations = rules.revocations
+        context = try .client(identity: nil, trust: rules.trust, protocols: [rules.version.name], minimum: .tls12, options: options)
       } catch { throw HTTPClientError(request.url, error.description) }
     }
     let outcome = ClientOutcome()

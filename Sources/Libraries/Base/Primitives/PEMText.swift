@@ -54,6 +54,9 @@ public struct PEMText: Sendable {
   /// Returns the blocks of one kind as standard PEM.
   public func text(of kind: Kind) -> [UInt8] { Self.text(of: blocks.filter { $0.kind == kind }) }
 
+  /// The certificates and revocation lists as standard PEM. A CA's file may also hold its private key, which is left out.
+  public var trustText: [UInt8] { text(of: .certificate) + text(of: .revocationList) }
+
   /// Returns why the text has no usable block of this kind, or nil if it has one. The contents of the blocks are not decoded.
   public func problem(wanting kind: Kind) -> PEMProblem? {
     let wanted: [Block] = blocks.filter { $0.kind == kind }

@@ -51,11 +51,15 @@ struct CredentialIndex {
       return Credential(source: .missing("the Secret \(namespace)/\(name) \(reason)"))
     }
     return Credential(
-      source: .material(certificate: certificate, key: key), authorities: secret.authorities ?? authorities(named: name))
+      source: .material(certificate: certificate, key: key),
+      authorities: secret.authorities(pairedWith: named("\(name)-cacert")) ?? authorities(named: name))
   }
 
   /// The CA certificates from the Secret `<name>-cacert`, or else from the Secret `name`.
-  func authorities(named name: String) -> [UInt8]? { (named("\(name)-cacert") ?? named(name))?.authorities }
+  func authorities(named name: String) -> [UInt8]? {
+    guard let separate = named("\(name)-cacert") else { return named(name)?.authorities }
+    return separate.authorities(pairedWith: named(name))
+  }
 }
 
 /// Resolves the `credentialName` of DestinationRules to credentials in the calling workload's namespace.
@@ -66,20 +70,26 @@ struct ClientCredentials {
     let certificateChain: String?
     let privateKey: String?
 
-    init(_ secret: Secret) {
-      authorities = secret.authorities.map { PEMText($0).inline }
-      certificateChain = secret.certificateChain.map { PEMText($0).inline }
-      privateKey = secret.privateKey.map { PEMText($0).inline }
+    /// - Parameter separate: the Secret `<name>-cacert`, whose CAs take precedence.
+    init(_ own: Secret?, _ separate: Secret?) {
+      authorities = (separate?.authorities(pairedWith: own) ?? own?.authorities(pairedWith: separate)).map { PEMText($0).inline }
+      certificateChain = own?.certificateChain.map { PEMText($0).inline }
+      privateKey = own?.privateKey.map { PEMText($0).inline }
     }
   }
 
-  /// Most Secrets are those of servers, so their texts are made only when a rule asks for them.
-  private var secrets: [String: Lazy<Texts>] = [:]
+  /// By `namespace/credentialName`. Most Secrets are those of servers, so their texts are made only when a rule asks for them.
+  private var credentials: [String: Lazy<Texts>] = [:]
 
   init(_ objects: [StoredObject] = []) {
-    for stored in objects {
-      guard case .secret(let secret) = stored.object.spec else { continue }
-      secrets["\(stored.key.namespace)/\(stored.key.name)"] = Lazy { Texts(secret) }
+    let secrets = SecretTable(objects)
+    let suffix: String = "-cacert"
+    for stored in objects where stored.key.kind == .secret {
+      let full: String = "\(stored.key.namespace)/\(stored.key.name)"
+      for name in full.hasSuffix(suffix) ? [full, String(full.dropLast(suffix.count))] : [full] {
+        let (own, separate): (Secret?, Secret?) = (secrets[name], secrets[name + suffix])
+        credentials[name] = Lazy { Texts(own, separate) }
+      }
     }
   }
 
@@ -92,9 +102,7 @@ struct ClientCredentials {
     guard let written, let name = written.credentialName, let rule, client.isGateway || rule.workloadSelector != nil else {
       return nil
     }
-    let full = "\(client.namespace)/\(name)"
-    let own: Texts? = secrets[full]?.value
-    guard let authorities = secrets["\(full)-cacert"]?.value.authorities ?? own?.authorities else { return nil }
+    guard let texts = credentials["\(client.namespace)/\(name)"]?.value, let authorities = texts.authorities else { return nil }
     let names = written.subjectAltNames.isEmpty ? entryNames : written.subjectAltNames
     switch written.mode {
     case .simple:
@@ -102,7 +110,7 @@ struct ClientCredentials {
         serverName: written.sni, subjectAltNames: names, caCertificates: authorities,
         insecureSkipVerify: written.insecureSkipVerify)
     case .mutual:
-      guard let chain = own?.certificateChain, let key = own?.privateKey else { return nil }
+      guard let chain = texts.certificateChain, let key = texts.privateKey else { return nil }
       return .mutual(
         serverName: written.sni, subjectAltNames: names, caCertificates: authorities,
         clientCertificate: chain, privateKey: key,

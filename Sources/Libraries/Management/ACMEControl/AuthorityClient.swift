@@ -20,7 +20,7 @@ actor AuthorityClient {
     guard let server = account.server else { throw ACMEProblem("its server is not an https URL") }
     var rules = HTTPClient.Rules(bodyBytesMax: ACMELimits.answer.bytes)
     if let pem = account.authorities {
-      do { rules.trust = .authorities(try Certificate.parse(pem: pem)) } catch {
+      do { try rules.trustOnly(pem: pem) } catch {
         throw ACMEProblem("its caBundle cannot be used: \(error)")
       }
     }

@@ -52,7 +52,7 @@ actor ProviderClient {
   private func rules(of login: Login, for url: HTTPURL) async -> HTTPClient.Rules {
     var rules = HTTPClient.Rules(bodyBytesMax: JSONWebKeySet.limits.bytes)
     rules.addresses = await allowlist.rule(in: login.namespace, allowing: allowedHosts)
-    if let pem = login.oidc?.authorities[url.host] { rules.trust = .authorities((try? Certificate.parse(pem: pem)) ?? []) }
+    if let pem = login.oidc?.authorities[url.host] { try? rules.trustOnly(pem: pem) }
     return rules
   }
 

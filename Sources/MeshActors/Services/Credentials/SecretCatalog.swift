@@ -66,7 +66,9 @@ package struct SecretCatalog: Sendable {
       values = authority.publicFiles
     } else if !isWhole {
       // Re-encode the certificates, since their PEM file may also contain a private key.
-      values = ["ca.crt": ((try? Certificate.parse(pem: secret.authorities ?? [])) ?? []).flatMap(\.pem)]
+      let text: [UInt8] = secret.authorities ?? []
+      let certificates: [Certificate] = (try? Certificate.parse(pem: text)) ?? []
+      values = ["ca.crt": certificates.flatMap(\.pem) + PEMText(text).text(of: .revocationList)]
     }
     return FetchedSecret(key, record, isWhole: isWhole, values: values)
   }

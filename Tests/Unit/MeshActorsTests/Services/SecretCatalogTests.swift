@@ -135,6 +135,13 @@ import Testing
     #expect(catalog.lend(Self.key("bank/vault"), isWhole: false, now: 0)?.values == ["ca.crt": []])
   }
 
+  @Test mutating func `a node that gets only the CA gets its revocation list too`() throws {
+    let list: String = "-----BEGIN X509 CRL-----\nAAAA\n-----END X509 CRL-----\n"
+    let data: String = "{ca.crt: YQ==, ca.crl: \(Base64.encode(Array(list.utf8)))}"
+    try put(["{apiVersion: v1, kind: Secret, metadata: {name: vault, namespace: bank}, data: \(data)}"])
+    #expect(catalog.lend(Self.key("bank/vault"), isWhole: false, now: 0)?.values == ["ca.crt": Array(list.utf8)])
+  }
+
   @Test mutating func `a worker node serves the former values of a changed Secret until the new ones have come`() throws {
     var (own, decoded) = (SecretSeal(key: nil, cluster: try DNSLabel("test")), DecodedObjects())
     let key = Self.key("shop/edge")

@@ -107,6 +107,39 @@ import Testing
     await runtime.stop()
   }
 
+  @Test func `a list among the CAs counts for clients and for servers`() async throws {
+    let signer = try CertificateFiles.signer()
+    let (server, client) = (try CertificateFiles("gateway", signedBy: signer), try CertificateFiles("client", signedBy: signer))
+    func authorities(revoking revoked: [Certificate]) throws -> [UInt8] {
+      signer.certificate.pem + (try PEMFile.read(Self.list(revoked, by: signer)))
+    }
+    let origin = Origin.text("inside")
+    let plain = ServerTLS(sources: [.files(certificate: server.certificate, key: server.key)])
+    let context = try TLSContext.client(identity: client.identity, trust: .nobody, protocols: ["http/1.1"], minimum: .tls12)
+    let damaged: [UInt8] = signer.certificate.pem + Array("-----BEGIN X509 CRL-----\n".utf8)
+    for (pem, expected) in [(try authorities(revoking: []), true), (try authorities(revoking: [client.leaf]), false), (damaged, false)] {
+      var tls = plain
+      tls.clientCertificate = .required
+      tls.authorities = .material(pem)
+      let (isAnswered, _) = try await GatewayTLSTests.served(origin, tls).serve(GatewayTLSTests.kind) { Self.isAnswered($0, context) }
+      #expect(isAnswered == expected)
+    }
+    let far = GatewayTLSTests.state(GatewayTLSTests.served(origin, plain))
+    let runtime = try ProxyRuntime(workers: 1, serving: far, seed: 7)
+    let port = await runtime.publish(far).listeners.first?.address?.port ?? 0
+    for (revoked, status) in [([], 200), ([server.leaf], 503)] {
+      var mesh = TestMesh()
+      var cluster = mesh.cluster(endpoints: [TestMesh.endpoint(port)])
+      cluster.tls = .simple(
+        serverName: "a", subjectAltNames: ["spiffe://cluster.local/ns/default/sa/gateway"],
+        caCertificates: PEMText(try authorities(revoking: revoked)).inline, insecureSkipVerify: false)
+      mesh.clusters = [cluster]
+      let (answer, _) = try await mesh.run { TestClient(port: $0).request(MeshHopTests.get) }
+      #expect(answer?.status == status)
+    }
+    await runtime.stop()
+  }
+
   @Test func `a client's public key may be pinned, and either kind of pin is enough`() async throws {
     let signer = try CertificateFiles.signer()
     let server = try CertificateFiles("gateway", signedBy: signer)

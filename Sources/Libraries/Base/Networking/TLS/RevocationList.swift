@@ -31,6 +31,12 @@ public struct RevocationList: Sendable {
     return lists
   }
 
+  /// The lists that stand among CA certificates, which may be none. Envoy's `trusted_ca` takes them from there too.
+  public static func among(authorities pem: [UInt8]) throws(CertificateError) -> [RevocationList] {
+    let lists: [UInt8] = PEMText(pem).text(of: .revocationList)
+    return lists.isEmpty ? [] : try parse(pem: lists)
+  }
+
   public static func load(_ path: String) throws(CertificateError) -> [RevocationList] {
     try parse(pem: ConfiguredFile.pem(path))
   }

@@ -11,7 +11,7 @@ extension Footprint.Draft {
   // MARK: Secrets and ConfigMaps
 
   mutating func add(_ secret: Secret, _ key: ObjectKey) {
-    addAuthorities(bytes: secret.authorities?.count ?? 0, key)
+    addAuthorities(bytes: (secret.authorities ?? secret.revocationLists).count, key)
     count(.certificates, in: Self.scope(key), (secret.certificateChain?.count ?? 0) + (secret.privateKey?.count ?? 0))
     let users: Int = secret.data[".htpasswd"]?.count { $0 == ASCII.newline } ?? 0
     count(.credentials, in: Self.scope(key), secret.data.values.sum(\.count) + (secret.data.count + users) * BudgetLimits.text)

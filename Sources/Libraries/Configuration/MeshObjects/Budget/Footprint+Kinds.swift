@@ -189,7 +189,7 @@ extension Footprint.Draft {
       return
     }
     own.fixed = RateLimitConfiguration.compiledBytes(of: map)
-    addAuthorities(bytes: map.data["ca.crt"]?.utf8.count ?? 0, object.key)
+    addAuthorities(bytes: map.authorities?.count ?? 0, object.key)
     add(parameters: map, object.key)
   }
 

@@ -166,7 +166,7 @@ extension GatewayAPI {
       return secret
     }
 
-    /// The PEM CA certificates from the referenced ConfigMaps (`ca.crt`) or Secrets.
+    /// The PEM CA certificates and revocation lists from the referenced ConfigMaps (`ca.crt`) or Secrets.
     func authorities(
       _ reference: ObjectReference, kind: String, from namespace: String
     ) throws(ReferenceProblem) -> [UInt8] {
@@ -187,7 +187,7 @@ extension GatewayAPI {
         throw ReferenceProblem(reason: "InvalidCACertificateRef", message: "\(lack): \(problem)")
       }
       // Callers join several values, which may have been saved in different encodings.
-      return text.text(of: .certificate)
+      return text.trustText
     }
   }
 }

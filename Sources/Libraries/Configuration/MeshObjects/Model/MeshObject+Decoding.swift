@@ -124,10 +124,11 @@ struct DocumentDecoder {
     }
     if !isStored { UnreadKeys.check(meta, spec, kind: kind, into: &report) }
     let canonical = JSONText.canonical(Self.canonicalTree(document, kind: kind, namespace: meta.namespace))
-    return .object(
-      MeshObject(
-        key: key, meta: meta, spec: spec, canonical: canonical, unenforcedGuards: guards,
-        patternInstructions: report.patternInstructions - patternInstructions))
+    let object = MeshObject(
+      key: key, meta: meta, spec: spec, canonical: canonical, unenforcedGuards: guards,
+      patternInstructions: report.patternInstructions - patternInstructions)
+    if !isStored { TrustRules.check(object, into: &report) }
+    return .object(object)
   }
 
   /// - Parameter isClosed: whether objects of this kind have no other fields.

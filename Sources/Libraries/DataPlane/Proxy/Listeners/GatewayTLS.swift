@@ -173,13 +173,15 @@ struct GatewayContexts: Sendable {
       var options = TLSOptions(maximum: tls.maximum == .tls12 ? .tls12 : .tls13, cipherSuites: tls.cipherSuites)
       options.otherIdentities = Array(identities.dropFirst())
       options.curves = tls.curves
-      options.revocations = try revocations(tls.revocations)
+      let authorities: [UInt8]? = tls.clientCertificate == .notAsked ? nil : try tls.authorities.map(text)
+      options.revocations = try RevocationList.among(authorities: authorities ?? [])
+      if let separate = tls.revocations { options.revocations += try RevocationList.parse(pem: text(of: separate)) }
       // Disable resumption if unverified clients are accepted, as sessions do not record verification. Changed rules, CAs or CRLs
       // create a new context, which resumes no earlier session.
       options.resumesSessions = !tls.acceptsUnverified
       return .success(
         try .server(
-          identity: identities.first, trust: trust(tls), protocols: protocols,
+          identity: identities.first, trust: trust(tls, authorities), protocols: protocols,
           minimum: tls.minimum == .tls13 ? .tls13 : .tls12, options: options))
     } catch {
       return .failure(error as? TLSError ?? .configuration("\(error)"))
@@ -198,23 +200,17 @@ struct GatewayContexts: Sendable {
     }
   }
 
-  private static func revocations(_ source: ServerTLS.Authorities?) throws -> [RevocationList] {
+  private static func text(of source: ServerTLS.Authorities) throws -> [UInt8] {
     switch source {
-    case .file(let path): try RevocationList.load(path)
-    case .material(let pem): try RevocationList.parse(pem: pem)
-    case nil: []
+    case .file(let path): try ConfiguredFile.pem(path)
+    case .material(let pem): pem
     }
   }
 
-  private static func trust(_ tls: ServerTLS) throws -> TLSTrust {
+  private static func trust(_ tls: ServerTLS, _ pem: [UInt8]?) throws -> TLSTrust {
     guard tls.clientCertificate != .notAsked else { return .nobody }
-    let authorities =
-      switch tls.authorities {
-      case .file(let path): try Certificate.parse(pem: ConfiguredFile.pem(path))
-      case .material(let pem): try Certificate.parse(pem: pem)
-      case nil where tls.acceptsUnverified: [Certificate]()
-      case nil: throw TLSError.configuration("no authorities to verify clients with")
-      }
+    guard pem != nil || tls.acceptsUnverified else { throw TLSError.configuration("no authorities to verify clients with") }
+    let authorities: [Certificate] = try pem.map { try Certificate.parse(pem: $0) } ?? []
     return .clients(
       ClientRules(
         authorities: authorities, isRequired: tls.clientCertificate == .required, names: tls.subjectAltNames,

@@ -187,11 +187,10 @@ struct TLSMaterial: Sendable {
     switch tls {
     case .automatic, .disabled, .istioMutual: nil
     case .simple(_, _, let authorities, let insecure, let revocations):
-      client(nil, trust(authorities, insecure: insecure), revocations, protocols, defaults)
+      client(nil, authorities, insecure: insecure, revocations, protocols, defaults)
     case .mutual(_, _, let authorities, let certificate, let key, let insecure, let revocations):
       client(
-        Result { try clientIdentity(certificate, key) }, trust(authorities, insecure: insecure), revocations, protocols,
-        defaults)
+        Result { try clientIdentity(certificate, key) }, authorities, insecure: insecure, revocations, protocols, defaults)
     }
   }
 
@@ -203,28 +202,25 @@ struct TLSMaterial: Sendable {
     return try TLSIdentity(chain: Certificate.parse(pem: Array(certificate.utf8)), key: PrivateKey(pem: Array(key.utf8)))
   }
 
-  private static func trust(_ authorities: String?, insecure: Bool) -> Result<TLSTrust, any Error> {
-    if insecure { return .success(.nobody) }
-    guard let authorities else { return .success(.system) }
-    // A BackendTLSPolicy supplies its CA certificates as inline PEM.
-    let isPEM = PEMText.isInline(authorities)
-    return Result {
-      .authorities(try Certificate.parse(pem: isPEM ? Array(authorities.utf8) : ConfiguredFile.pem(authorities)))
-    }
-  }
-
+  /// - Parameter authorities: a file's path, or the PEM of a Secret or a ConfigMap; nil for the system's CAs.
   private static func client(
-    _ identity: Result<TLSIdentity, any Error>?, _ trust: Result<TLSTrust, any Error>, _ revocations: String?,
+    _ identity: Result<TLSIdentity, any Error>?, _ authorities: String?, insecure: Bool, _ revocations: String?,
     _ protocols: [String], _ defaults: TLSDefaults
   ) -> Result<TLSContext, TLSError> {
     do {
       var options = TLSOptions(cipherSuites: defaults.cipherSuites)
       options.curves = defaults.curves
       options.revocations = try revocations.map { try RevocationList.load($0) } ?? []
+      var trust: TLSTrust = insecure ? .nobody : .system
+      if let authorities, !insecure {
+        let pem: [UInt8] = PEMText.isInline(authorities) ? Array(authorities.utf8) : try ConfiguredFile.pem(authorities)
+        trust = .authorities(try Certificate.parse(pem: pem))
+        options.revocations += try RevocationList.among(authorities: pem)
+      }
       options.resumesSessions = true
       return .success(
         try .client(
-          identity: identity?.get(), trust: trust.get(), protocols: protocols, minimum: defaults.needsTLS13 ? .tls13 : .tls12,
+          identity: identity?.get(), trust: trust, protocols: protocols, minimum: defaults.needsTLS13 ? .tls13 : .tls12,
           options: options))
     } catch {
       return .failure(error as? TLSError ?? .configuration("\(error)"))
