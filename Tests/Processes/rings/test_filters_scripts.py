@@ -73,7 +73,7 @@ def test_a_script_gets_the_same_results_as_in_envoy(site, tmp_path):
     ])
     routes = resource("VirtualService", "shop", hosts=["*"], gateways=["shop"], http=[
         {"name": "shop", "match": [{"uri": {"prefix": "/near"}}], "route": [{"destination": {"host": "near"}}]}])
-    plain = "headers path body chunks respond respond_empty respond_wrongly mistake call late_call info tls metadata state stats helpers drain reason page"
+    plain = "headers path body chunks respond respond_empty respond_wrongly call late_call info tls metadata state stats helpers drain reason page"
     cases = [(case, {}) for case in plain.split()] + [
         ("body", {"body": b"body"}), ("chunks", {"body": b"x" * 300_000}), ("page", {"path": "/none"}), ("path", {"path": "/none"}),
         ("respond_grpc", {"content_type": "application/grpc"}), ("info", {"certificate": False}),
@@ -85,7 +85,9 @@ def test_a_script_gets_the_same_results_as_in_envoy(site, tmp_path):
         differences = [f"{case}: {key}: {ours[key]} is not {envoys[key]}" for case, ours, envoys in pairs for key in ours if ours[key] != envoys[key]]
         assert not differences, "\n".join(differences)
         stopped = {case for case, ours, _ in pairs if ours["x-result"] == ["none"]}
-        same(stopped, {"respond", "respond_empty", "respond_grpc", "mistake"})
+        same(stopped, {"respond", "respond_empty", "respond_grpc"})
+        # The script can respond, so only Envoy lets a request pass its error.
+        same([ask(at, "mistake")["response"][0] for at in (port, lua_envoy.PORT)], [503, 200])
         assert "lua_calls{" in site.metrics("n1")
 
 
@@ -212,8 +214,8 @@ def test_a_script_verifies_signatures(site, tmp_path):
         same([answer.status for answer in asked], [200, 403, 403])
 
 
-@pytest.mark.parametrize("line", ["require('ffi')", "os.getenv('KEY')", "io.open('key')"])
-def test_no_request_passes_a_guard_that_stops_at_a_name_which_only_envoy_has(site, line):
+@pytest.mark.parametrize("line", ["require('ffi')", "os.getenv('KEY')", "io.open('key')", "h:headers():get('x-token'):lower()"])
+def test_no_request_passes_a_guard_that_raises_an_error(site, line):
     with site.applied(lua("lacking", "near", on_request(f"{line} h:respond({{[':status'] = '403'}}, '')"))):
         same(site.ask("/near").status, 503)
     with site.applied(lua("lacking", "near", on_request(line))):

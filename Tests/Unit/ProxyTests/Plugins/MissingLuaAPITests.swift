@@ -37,11 +37,6 @@ import Testing
   @Test func `a warning says what becomes of a request`() {
     #expect(missing("os.getenv('KEY')").warnings.first?.hasSuffix("it returns nil") == true)
     #expect(missing("os.getenv('KEY') h:respond({})").warnings.first?.hasSuffix("gets 503") == true)
-  }
-
-  @Test func `only errors about such names are the sandbox's`() {
-    #expect(MissingLuaAPI.isCause(of: "script:1: no variable KEY"))
-    #expect(MissingLuaAPI.isCause(of: "script:1: attempt to index global 'io' (a nil value)"))
-    #expect(!MissingLuaAPI.isCause(of: "script:1: attempt to index local 'token' (a nil value)"))
+    #expect(missing("h:other() h:respond({})").warnings.first?.hasSuffix("gets 503") == true)
   }
 }

@@ -66,11 +66,9 @@ final class LuaVM: FilterVM {
     case "log": instance.log(FilterInstance.LogLevel(rawValue: arguments.number()) ?? .info, arguments.bytes())
     case "error": instance.report(failure: arguments.text())
     case "abort":
-      let problem = arguments.text()
-      instance.report(failure: problem)
-      // As in Envoy, a request continues after a script error, unless the script controls access and would not have failed in
-      // Envoy.
-      if isGuard, MissingLuaAPI.isCause(of: problem) { running?.filter.fail(.close, with: .filterFailed) }
+      instance.report(failure: arguments.text())
+      // A client can provoke an error, as by omitting a header. So unlike in Envoy, no request passes a guard that has failed.
+      if isGuard { running?.filter.fail(.close, with: .filterFailed) }
     case "verify": return [Array((Self.signatureProblem(&arguments) ?? "").utf8)]
     case "microseconds": return [Array(String(wallClockNanoseconds() / 1_000).utf8)]
     case "base64": return [Array(Base64.encode(arguments.bytes()).utf8)]

@@ -24,12 +24,6 @@ package struct MissingLuaAPI: Equatable {
   /// Whether the script may act as an access control, which requires it to call `respond`.
   static func isGuard(_ source: String) -> Bool { source.contains("respond") }
 
-  /// Whether LuaJIT's message is about a missing name.
-  static func isCause(of error: String) -> Bool {
-    ["no module ", "no variable ", "no object factory "].contains { error.contains($0) }
-      || [systemFunctions, libraries, functions].joined().contains { error.contains("'\($0)' (a nil value)") }
-  }
-
   /// Searches the script's tokens for missing APIs, without parsing or running it.
   ///
   /// - Parameter known: the names of the methods that exist, from `LuaState.methods`.
@@ -115,7 +109,7 @@ package struct MissingLuaAPI: Equatable {
     }
     return [
       sentence(names) { "Lua scripts have no \($0) here; \(isGuard ? refused : skipped)" },
-      sentence(methods) { "no object of Lua's API has the method \($0); \(skipped)" },
+      sentence(methods) { "no object of Lua's API has the method \($0); \(isGuard ? refused : skipped)" },
       sentence(variables) {
         "os.getenv has \($0) only from environmentVariables of a ProxyConfig; without one, \(isGuard ? refused : "it returns nil")"
       },
