@@ -55,7 +55,8 @@ public struct HTTPClient: Sendable {
         // Create a new context each time, because it may contain the system's CAs, which can change.
         var options = TLSOptions()
         options.revocations = rules.revocations
-        context = try .client(identity: nil, trust: rules.trust, protocols: [rules.version.name], minimum: .tls12, options: options)
+        context = try .client(
+          identity: nil, trust: rules.trust, protocols: [rules.version.name], minimum: .tls12, options: options)
       } catch { throw HTTPClientError(request.url, error.description) }
     }
     let outcome = ClientOutcome()

@@ -72,7 +72,9 @@ struct ClientCredentials {
 
     /// - Parameter separate: the Secret `<name>-cacert`, whose CAs take precedence.
     init(_ own: Secret?, _ separate: Secret?) {
-      authorities = (separate?.authorities(pairedWith: own) ?? own?.authorities(pairedWith: separate)).map { PEMText($0).inline }
+      authorities = (separate?.authorities(pairedWith: own) ?? own?.authorities(pairedWith: separate)).map {
+        PEMText($0).inline
+      }
       certificateChain = own?.certificateChain.map { PEMText($0).inline }
       privateKey = own?.privateKey.map { PEMText($0).inline }
     }

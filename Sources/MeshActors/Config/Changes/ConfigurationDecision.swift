@@ -73,6 +73,7 @@ struct ConfigurationDecision {
     var problems: [Finding] = conflicts(changeSet, control)
     problems += CertificateWarnings.findings(for: changeSet.objects, beside: current, now: now)
     problems += GatewayDisplacement.findings(writing: changeSet.objects, in: current, settings)
+    problems += RateLimitConflicts.findings(writing: changeSet.objects, in: current, settings)
     problems += OperatorCA.findings(for: changeSet.objects, now: now)
     problems += FilterAdmission.findings(for: changeSet.objects)
     return problems

@@ -117,11 +117,15 @@ import Testing
     let plain = ServerTLS(sources: [.files(certificate: server.certificate, key: server.key)])
     let context = try TLSContext.client(identity: client.identity, trust: .nobody, protocols: ["http/1.1"], minimum: .tls12)
     let damaged: [UInt8] = signer.certificate.pem + Array("-----BEGIN X509 CRL-----\n".utf8)
-    for (pem, expected) in [(try authorities(revoking: []), true), (try authorities(revoking: [client.leaf]), false), (damaged, false)] {
+    for (pem, expected) in [
+      (try authorities(revoking: []), true), (try authorities(revoking: [client.leaf]), false), (damaged, false),
+    ] {
       var tls = plain
       tls.clientCertificate = .required
       tls.authorities = .material(pem)
-      let (isAnswered, _) = try await GatewayTLSTests.served(origin, tls).serve(GatewayTLSTests.kind) { Self.isAnswered($0, context) }
+      let (isAnswered, _) = try await GatewayTLSTests.served(origin, tls).serve(GatewayTLSTests.kind) {
+        Self.isAnswered($0, context)
+      }
       #expect(isAnswered == expected)
     }
     let far = GatewayTLSTests.state(GatewayTLSTests.served(origin, plain))

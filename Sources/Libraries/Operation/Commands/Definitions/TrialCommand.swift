@@ -147,7 +147,8 @@ extension TrialInfo {
     }
     let unstored: [UnstoredChange] = unstored ?? []
     let late: [String] = (lagging ?? []).filter { node in !unstored.contains { $0.node == node } }
-    let shortfalls: [String] = (late.isEmpty ? [] : ["not yet served by \(late.joined(separator: ", "))"]) + unstored.map(\.sentence)
+    let shortfalls: [String] =
+      (late.isEmpty ? [] : ["not yet served by \(late.joined(separator: ", "))"]) + unstored.map(\.sentence)
     return [outcome, "revision \(revision)"] + shortfalls.map { Terminal.styled(Terminal.clean($0), .yellow) }
   }
 }

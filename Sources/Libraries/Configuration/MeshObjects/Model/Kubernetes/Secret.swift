@@ -30,7 +30,9 @@ public struct Secret: Hashable, Sendable {
 /// Plain data (Kubernetes `ConfigMap`); here it carries CA certificates under `ca.crt`, and their revocation lists under `ca.crl`.
 public struct ConfigMap: Hashable, Sendable {
   public var data: [String: String]
-  public var authorities: [UInt8]? { data["ca.crt"].map { joined(Array($0.utf8), lists(in: data["ca.crl"].map { Array($0.utf8) })) } }
+  public var authorities: [UInt8]? {
+    data["ca.crt"].map { joined(Array($0.utf8), lists(in: data["ca.crl"].map { Array($0.utf8) })) }
+  }
 }
 
 /// The revocation lists of a value. Leaving out an unreadable value would admit revoked peers, so it becomes a damaged list.
