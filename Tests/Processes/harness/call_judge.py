@@ -159,7 +159,7 @@ class Judge:
         return call.runs[-1]["at"] >= self.earliest_end(is_request=True)
 
     def misordered(self):
-        """A rightly repeated write is the manual's exception: each of its other executions counts as a write without an answer."""
+        """Where the route's `retryOn` asks for a repeated write, each of its other executions counts as a write without an answer."""
         operations, writers = [], {}
         for call in (call for call in self.calls if call.key):
             if call.is_answered:

@@ -14,8 +14,8 @@ WRITES, UNREPEATABLE = {"PUT", "DELETE"}, {"POST", "gRPC"}
 class Route:
     retries: dict = None
     policy: dict = dataclasses.field(default_factory=dict)
-    # The kinds of call that the policy sends again when their connection has ended.
-    repeats: frozenset = frozenset(WRITES)
+    # The kinds of call that a written `retryOn` sends again when their connection has ended.
+    repeats: frozenset = frozenset()
     # Only the instances of version v1 are called: by a subset, or by a Service that selects them from a wider one.
     is_subset: bool = False
     is_narrow: bool = False
@@ -37,7 +37,7 @@ ROUTES = {
     "gateway-error": retry_on("gateway-error,connect-failure,refused-stream", WRITES | UNREPEATABLE),
     "reset": retry_on("reset,5xx", WRITES | UNREPEATABLE),
     "Istio's list": retry_on("connect-failure,refused-stream,unavailable,cancelled,retriable-status-codes"),
-    "no retries": Route({"attempts": 0}, repeats=frozenset()),
+    "no retries": Route({"attempts": 0}),
     "outlier detection": Route(policy={"outlierDetection": {"consecutive5xxErrors": 1, "baseEjectionTime": "30s", "maxEjectionPercent": 100}}),
     "subset": Route(is_subset=True),
     "narrow Service": Route(is_narrow=True),

@@ -43,9 +43,9 @@ func `an application that executed and then reset is not asked twice by default`
   #expect(decide(.istioDefault, .perTryTimeout, method) == .giveUp(.conditionNotListed))
 }
 
-@Test func `an idempotent request of a lost node is retried by default, however many there are`() {
+@Test func `a safe request of a lost node is retried by default, however many there are`() {
   #expect(isRetry(decide(.istioDefault, .nodeLost) { $0.load = ClusterLoad(activeRequests: 100, activeRetries: 99) }))
-  #expect(decide(.istioDefault, .nodeLost, .post) == .giveUp(.notIdempotent))
+  #expect(decide(.istioDefault, .nodeLost, .post) == .giveUp(.conditionNotListed))
   #expect(decide(.istioDefault, .nodeLost) { $0.policy?.attempts = 0 } == .giveUp(.noPolicy))
   #expect(decide(.istioDefault, .nodeLost) { $0.maxRetries = 0 } == .giveUp(.overBudget))
 }
@@ -89,7 +89,7 @@ func `an application that executed and then reset is not asked twice by default`
     (.grpcDeadlineExceeded, response(200, grpc: 4), true), (.grpcInternal, response(200, grpc: 13), true),
     (.grpcResourceExhausted, response(200, grpc: 8), true), (.grpcUnavailable, response(200, grpc: 13), false),
     (.grpcUnavailable, response(503), false), (.reset, .nodeLost, true), (.gatewayError, .nodeLost, true),
-    (.connectFailure, .nodeLost, false),
+    (.connectFailure, .perTryTimeout, false),
   ] as [(RetryConditions, AttemptOutcome, Bool)])
 func `each word of retryOn names its own outcomes`(conditions: RetryConditions, outcome: AttemptOutcome, expected: Bool) {
   #expect(isRetry(decide(policy(conditions), outcome)) == expected)
@@ -249,12 +249,27 @@ func `a suspicion copies only safe requests and moves only unsent ones, whatever
   }
 }
 
-@Test func `an operator's policy without resets keeps a write from being sent again`() {
-  #expect(decide(.istioDefault, .nodeLost, .put) { $0.isStale = true } == .reconnect)
-  for own in [nil, policy(.connectFailure)] {
-    #expect(!decide(own, .nodeLost, .put) { $0.isStale = true }.sendsAgain)
-    #expect(!decide(own, reset, .delete) { $0.isBetweenSites = true }.sendsAgain)
+@Test(arguments: [HTTPMethod.put, .delete], [true, false])
+func `a write that went to another node is sent again only if retryOn says so`(method: HTTPMethod, isStale: Bool) {
+  let ways: [(AttemptOutcome, (inout RetryInput) -> Void)] = [
+    (.nodeLost, { $0.isOfNetwork = true }), (reset, { $0.isBetweenSites = true }), (reset, { $0.isThroughNode = true }),
+  ]
+  for (outcome, way) in ways {
+    func sendsAgain(_ policy: RetryPolicy?, isSent: Bool = true) -> Bool {
+      decide(policy, outcome, method) { input in
+        way(&input)
+        input.isStale = isStale
+        input.isSent = isSent
+      }.sendsAgain
+    }
+    #expect(!sendsAgain(nil) && !sendsAgain(.istioDefault) && !sendsAgain(policy(.connectFailure)))
+    #expect(sendsAgain(policy(.reset)))
+    #expect(outcome == .nodeLost || sendsAgain(.istioDefault, isSent: false))
   }
+}
+
+@Test func `a PUT is sent again if the application has closed a reused connection`() {
+  #expect(decide(.istioDefault, reset, .put) { $0.isStale = true } == .reconnect)
 }
 
 // MARK: Executed once

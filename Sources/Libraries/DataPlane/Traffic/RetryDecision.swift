@@ -47,6 +47,8 @@ public struct RetryInput: Hashable, Sendable {
   public var isStale = false
   /// The whole connection to another site has ended.
   public var isBetweenSites = false
+  /// Another node or a gateway stands before the application, so the end of a connection does not show that the application has ended it.
+  public var isThroughNode: Bool = false
   /// The attempt has failed on the way to the endpoint's node.
   public var isOfNetwork: Bool = false
   /// Set if a workload's application has reset the request: the reply that the workload's side gives for that. The attempt counts
@@ -108,7 +110,7 @@ public enum RetryDecision: Hashable, Sendable {
 
   public var sendsAgain: Bool { if case .giveUp = self { false } else { true } }
 
-  /// A sent request is retried only if it is idempotent or the condition was configured explicitly. Istio is less strict.
+  /// A sent request is retried only if that does no harm or the condition was configured explicitly. Istio is less strict.
   public init(_ input: RetryInput, random: inout SeededGenerator) {
     self = Self.decide(input, random: &random)
   }
@@ -120,15 +122,13 @@ public enum RetryDecision: Hashable, Sendable {
     guard input.canReplayBody else { return .giveUp(.bodyNotReplayable) }
     let policy = input.policy.flatMap { $0.attempts > 0 ? $0 : nil }
     if input.outcome == .suspected { return decideInSilence(input, hasPolicy: policy != nil) }
-    let isHarmless = !input.isSent || input.isIdempotent
+    // A write that went to another node may still run there, and undo a later write. An error tells its caller so.
+    let isCutOff = input.outcome == .nodeLost || input.isBetweenSites || (input.outcome == .reset && input.isThroughNode)
+    let isHarmless = !input.isSent || input.isSafe || (input.isIdempotent && !isCutOff)
     let isConnectionsFault = input.isStale || (input.isBetweenSites && !input.hasReconnected)
     // Where the policy itself retries resets, they count against its attempts.
     let isCounted = input.isSent && policy?.conditions.contains(.reset) == true
-    // A write that went to another node may still run there, so an operator's own policy decides about it.
-    let mayRunLate = input.isSent && !input.isSafe && (input.outcome == .nodeLost || input.isBetweenSites)
-    // A policy counts as the default if it has conditions that no operator has written.
-    let isDefault = policy?.implied.isEmpty == false
-    if isConnectionsFault, isHarmless, !isCounted, !mayRunLate || isDefault { return .reconnect }
+    if isConnectionsFault, isHarmless, !isCounted { return .reconnect }
     let isRetriedAnyway = policy.map { $0.lists(input, in: $0.conditions) && input.retriesDone < $0.attempts } ?? false
     let isUnprocessed = input.outcome == .notProcessed || (input.mayRepick && !isRetriedAnyway)
     if isUnprocessed, !input.isSent, input.repicksDone < TrafficLimits.repicksMax { return .repick }
@@ -137,8 +137,8 @@ public enum RetryDecision: Hashable, Sendable {
       let mayRetryLimited = policy.conditions.contains(.rateLimited) && !response.isOverloaded
       if response.isOverloaded || (response.isRateLimited && !mayRetryLimited) { return .giveUp(.markedByUpstream) }
     }
-    // A lost node is no fault of the request or the application. The default covers it, and for safe requests every policy does.
-    let isImplied = (input.outcome == .nodeLost && isDefault) || (input.isOfNetwork && input.isSafe)
+    // A lost node is no fault of the request or the application. For safe requests, every policy covers it.
+    let isImplied = input.isSafe && (input.outcome == .nodeLost || input.isOfNetwork)
     guard isImplied || policy.lists(input, in: policy.conditions) else { return .giveUp(.conditionNotListed) }
     guard isHarmless || policy.lists(input, in: policy.conditions.subtracting(policy.implied)) else {
       return .giveUp(.notIdempotent)

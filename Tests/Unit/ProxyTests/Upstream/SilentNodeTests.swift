@@ -207,13 +207,14 @@ import Testing
   }
 
   @Test(arguments: [true, false])
-  func `idempotent requests that a node was working on when it was lost are answered by another`(silently: Bool) async throws {
+  func `safe requests that a node was working on when it was lost are answered by another`(silently: Bool) async throws {
     let (held, failed) = try await loseNode(holding: "GET", silently: silently)
     #expect(held > 0 && failed == 0)
   }
 
-  @Test func `a POST that a lost node was working on is not sent again`() async throws {
-    let (held, failed) = try await loseNode(holding: "POST", silently: false)
+  @Test(arguments: ["PUT", "DELETE", "POST"])
+  func `a write that a lost node was working on is not sent again`(method: String) async throws {
+    let (held, failed) = try await loseNode(holding: method, silently: false)
     #expect(held > 0 && failed == held)
   }
 

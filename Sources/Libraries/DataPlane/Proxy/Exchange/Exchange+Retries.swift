@@ -11,6 +11,12 @@ extension Exchange {
     caller.pinnedEndpoint == nil && worker.hasEndpoint(besides: lease.endpoint, in: routing.cluster, of: state)
   }
 
+  /// See `RetryInput.isThroughNode`.
+  var isThroughNode: Bool { lease.endpoint.map { !$0.isLocal && ($0.mesh != nil || $0.place.gateway != nil) } ?? false }
+
+  /// Whether the request would not be sent again if its reused connection turned out to be closed.
+  @inline(__always) var needsFreshConnection: Bool { !head.method.isSafe && (!head.method.isIdempotent || isThroughNode) }
+
   func retryInput(after outcome: AttemptOutcome) -> RetryInput {
     var input = RetryInput(policy: retryPolicy, outcome: outcome, method: head.method)
     input.retriesDone = retries.count

@@ -908,7 +908,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
       return true
     }
     guard key.allowsReuse, !retries.mustOpenNew,
-      let idle = worker.upstreams.take(key, now: now, mustBeFresh: !head.method.isIdempotent)
+      let idle = worker.upstreams.take(key, now: now, mustBeFresh: needsFreshConnection)
     else { return false }
     attach(idle, isReady: true)
     return true
@@ -1526,6 +1526,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
     var input = retryInput(after: outcome)
     failure.describe(in: &input)
     input.isOfNetwork = info.cause?.isOfNetwork == true
+    input.isThroughNode = isThroughNode
     if info.cause == .nodeUnreachable { lease.suspectNode() }
     if retryAtWorkload(input) { return }
     input.mayRepick = clusterOfLocalCall != nil && hasOtherEndpoint
