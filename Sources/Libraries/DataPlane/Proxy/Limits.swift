@@ -250,6 +250,8 @@ public struct ProxyOptions: Sendable {
   public var streamIdleTimeout: Duration?
   /// How long a client may read none of a response if `streamIdleTimeout` is unset (Envoy's stream default).
   public var stalledTimeout: Duration = .seconds(300)
+  /// How long a gateway waits for the next byte of a request's body if `streamIdleTimeout` is unset (nginx's default).
+  public var bodyTimeout: Duration = .seconds(60)
   /// Time for a TLS handshake with a client.
   public var handshakeTimeout: Duration = .seconds(10)
   /// The node's resource limits, above which clients are rejected.

@@ -34,6 +34,8 @@ protocol Downstream: AnyObject {
 
   /// Records activity, which restarts the stream idle timeout.
   func touch()
+  /// Starts the stream idle timeout with `Exchange.bodyLimit`.
+  func awaitBody(within limit: Duration)
   /// Adopts this manager's timeouts, because the request targets a different port from the previous one.
   func takeTimeouts(of manager: ConnectionManager)
   /// Called once the response is complete. `keepAlive` is false if the connection cannot serve another request.

@@ -29,6 +29,13 @@ extension Exchange {
     info.cause = ProxyError.ConnectFailure.timedOut.cause(isToNode: attempt.isMesh)
   }
 
+  /// The stream idle timeout while a gateway waits for its client's body, unless an operator has set one for all streams.
+  /// An abandoned upload would hold the application for ever. A gRPC stream may rightly pause.
+  var bodyLimit: Duration? {
+    guard body.isAwaited, phase.awaitsResponse, !isGRPC, manager.streamIdleTimeout == nil else { return nil }
+    return worker.state.options.bodyTimeout
+  }
+
   /// Called when the stream idle timeout expires.
   func streamIdle() {
     // Do not blame the server if the client stopped in mid-upload and the server had taken all bytes so far.

@@ -83,6 +83,8 @@ extension Exchange {
     var replay: [UInt8] = []
     var isReplayable = true
     var hasEnded = false
+    /// A gateway has room for more of the body, and the client has sent none.
+    var isAwaited: Bool = false
     /// When the last part was taken from the client.
     var movedAt: Instant = .zero
     /// The memory reservation for an unusually long body.

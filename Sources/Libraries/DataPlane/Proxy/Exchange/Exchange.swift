@@ -1089,15 +1089,23 @@ final class Exchange: UpstreamObserver, TimerHandler {
     guard !phase.isIdle, !body.hasEnded, !head.wantsUpgrade, let client else { return }
     do throws(MessageError) {
       while canTakeBody {
-        if filters?.takesRequestBody == false { return }
+        if filters?.takesRequestBody == false {
+          body.isAwaited = false
+          return
+        }
         switch try client.nextBodyEvent() {
         case .data:
           if managed?.buffer.isOverLimit == true { return requestBodyFailed(RequestBuffer.refusal) }
           if let failure = routing.builtins?.failure { throw failure }
         case .needMore:
+          if isGateway, !body.isAwaited {
+            body.isAwaited = true
+            if let limit = bodyLimit { client.awaitBody(within: limit) }
+          }
           attempt.upstream?.flush()
           return
         case .end:
+          body.isAwaited = false
           if let builtins = routing.builtins {
             let last = builtins.decode([], isLast: true)
             if let failure = builtins.failure { throw failure }
@@ -1114,6 +1122,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
       requestBodyFailed(ProxyReply(error))
       return
     }
+    body.isAwaited = false
     guard attempt.isReady, let upstream = attempt.upstream else { return }
     upstream.waitForRoom()
     upstream.flush()
@@ -1179,6 +1188,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
     if let tunnel { return tunnel.received(bytes) }
     info.requestBodyBytes += UInt64(bytes.count)
     body.movedAt = now
+    body.isAwaited = false
     client?.touch()
     // Stop forwarding an oversized body, so that the upstream cannot mistake it for a complete one.
     if managed?.buffer.isOverLimit == true { return }

@@ -126,6 +126,8 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
       writer = ResponseWriter()
       (exchange ?? makeExchange()).refuse(status: 408, details: "request_header_timeout", since: headBegan)
       process()
+    // The deadline was that of a body which the exchange no longer waits for.
+    case .exchange where !isStalled && manager.streamIdleTimeout == nil && exchange?.bodyLimit == nil: setDeadline(nil)
     case .exchange:
       isStalled = false
       exchange?.streamIdle()
@@ -388,7 +390,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
   private func setStalled(_ stalled: Bool) {
     guard phase == .exchange, manager.streamIdleTimeout == nil else { return }
     isStalled = stalled
-    setDeadline(stalled ? worker.state.options.stalledTimeout : nil)
+    setDeadline(stalled ? worker.state.options.stalledTimeout : exchange?.bodyLimit)
   }
 
   /// All responses are written. Closing with unread request bytes would reset the connection and could destroy the responses.
@@ -553,6 +555,8 @@ extension HTTP1Downstream: Downstream {
   var pendingOutput: Int { output.pending }
 
   func touch() { if !isStalled { setDeadline(manager.streamIdleTimeout) } }
+
+  func awaitBody(within limit: Duration) { if !isStalled { setDeadline(limit) } }
 
   /// Moves on to the next request, or begins to close the connection.
   func exchangeEnded(keepAlive: Bool) {

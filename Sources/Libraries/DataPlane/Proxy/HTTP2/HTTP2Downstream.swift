@@ -163,6 +163,11 @@ final class HTTP2Downstream: Downstream {
     connection.watchForIdleStreams()
   }
 
+  func awaitBody(within limit: Duration) {
+    movedAt = connection.worker.loop.now
+    connection.look(within: limit)
+  }
+
   func takeTimeouts(of manager: ConnectionManager) { connection.takeTimeouts(of: manager) }
 
   /// Flushes the response. If the request is incomplete, the session discards the rest of it, for a limited time.

@@ -217,7 +217,7 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
         let isStillSendingResponse: Bool = request.stream?.isSwallowing == false
         guard isStillSendingResponse else { continue }
       }
-      let rest = request.movedAt + streamLimit(of: request.exchange.manager) - now
+      let rest = request.movedAt + (request.exchange.bodyLimit ?? streamLimit(of: request.exchange.manager)) - now
       if rest <= .zero { giveUp(request) } else { next = min(next, rest) }
     }
     isWatchingIdleConnection = false
@@ -229,7 +229,7 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
     if request.exchange.phase.isIdle {
       // The response is complete, but the client is not reading it.
       request.abort()
-    } else if request.exchange.manager.streamIdleTimeout != nil || request.isFull {
+    } else if request.exchange.manager.streamIdleTimeout != nil || request.isFull || request.exchange.bodyLimit != nil {
       request.exchange.streamIdle()
     }
   }
