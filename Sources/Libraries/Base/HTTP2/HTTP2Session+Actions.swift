@@ -166,6 +166,15 @@ extension HTTP2Session {
     queue.add(settings: [(.patience, patience.present), (.patienceWithOtherInstance, patience.withOtherInstance)])
   }
 
+  /// Whether the peer has called `announceOneClient`.
+  public var peerHasOneClient: Bool { peer.hasOneClient }
+
+  /// Tells another node that all requests of this connection come from one client. Other peers ignore the setting.
+  public func announceOneClient() {
+    laterSettings += 1
+    queue.add(settings: [(.oneClient, 1)])
+  }
+
   /// Sends a PING. Its acknowledgement calls `pongReceived` with the same payload.
   public func ping(_ payload: UInt64) {
     if failure == nil, payload != Ping.shutdown { queue.add(ping: payload) }

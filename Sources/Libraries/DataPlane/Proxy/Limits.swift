@@ -99,6 +99,8 @@ public enum ProxyLimits {
   /// The most idle upstream connections that a worker keeps, if the node has enough descriptors. It covers a burst of clients.
   /// Keeping a connection takes a few KiB, which is cheaper than opening it again.
   static let idleUpstreams = 16_384
+  /// With this many upstream connections of a worker tied to clients, a further client's login lasts for one request.
+  static let connectionsOfLogins: Int = 1024
   /// Bytes of output buffer that an idle upstream connection keeps: room for a request's head.
   static let idleOutputBytes = 2048
   /// The most endpoints for which a worker remembers the server's observed idle timeout.

@@ -6,6 +6,7 @@ enum Setting: UInt16, Sendable {
   case noTreePriorities
   case patience = 0xF6D0
   case patienceWithOtherInstance
+  case oneClient
 
   static let byteCount: Int = 6
 }
@@ -30,6 +31,7 @@ struct PeerSettings: Sendable {
   private(set) var allowsExtendedConnect: Bool = false
   private(set) var frameBytes: Int = FrameHead.payloadBytesMax
   private(set) var patience: PatienceSettings?
+  private(set) var hasOneClient: Bool = false
   private var hasArrived: Bool = false
 
   init(assuming concurrentStreams: UInt32) { self.concurrentStreams = concurrentStreams }
@@ -60,6 +62,7 @@ struct PeerSettings: Sendable {
       case .noTreePriorities: isValid = value <= 1
       case .patience: patience = PatienceSettings(present: value, withOtherInstance: value)
       case .patienceWithOtherInstance: patience?.withOtherInstance = value
+      case .oneClient: hasOneClient = value == 1
       case .maxHeaderListSize, nil: break
       }
       guard isValid else { throw .violation(.protocolError) }

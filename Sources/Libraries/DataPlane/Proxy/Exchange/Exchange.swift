@@ -632,7 +632,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
   private func pickEndpoint(in cluster: ClusterIndex) -> Endpoint? {
     var request = PickRequest(hash: lease.isSticky ? stickyHash(cluster) : nil)
     let token = routing.facts.hasSession ? session.token : nil
-    request.preferred = token?.endpoint
+    request.preferred = token?.endpoint ?? caller.loginEndpoint
     filters?.overrideUpstream(&request, in: cluster)
     // The request has waited for the application of a workload that has admitted it, and must not be admitted twice.
     if queuePosition.isWoken, inboundAdmission?.limits != nil { request.preferred = lease.endpoint?.key }
@@ -901,6 +901,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
   private func reuse(_ key: inout UpstreamKey, http2: Bool) -> Bool {
     key.allowsReuse = http2 || !head.wantsUpgrade
     attempt.isMesh = key.isMesh
+    if caller.login != 0 || lend(&head.headers, to: { $0.contains(.authorization) }) { ConnectionLogin(exchange: self).narrow(&key, http2: http2) }
     if http2 {
       if head.headers.bytes.count > ProxyLimits.sharedHeadBytes, !attempt.isMesh { key.isForLongHeads = true }
       guard let place = worker.connector.http2Upstream(key, for: self) else { return false }

@@ -298,6 +298,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
   private func leaveWorker() {
     timer.cancel(on: worker.loop)
     exchange?.client = nil
+    if caller.login != 0 { worker.connector.retireConnections(ofLogin: caller.login) }
     worker.idleSweep.forget(self)
     worker.remove(self)
   }

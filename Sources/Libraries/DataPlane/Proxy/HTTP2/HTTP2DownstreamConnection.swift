@@ -109,6 +109,7 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
   private func ended() {
     callerWatch.take()?.stop()
     session.connectionLost()
+    if caller.login != 0 { worker.connector.retireConnections(ofLogin: caller.login) }
     timer.cancel(on: worker.loop)
     for request in spare { request.exchange.client = nil }
     spare = []
@@ -280,6 +281,7 @@ extension HTTP2DownstreamConnection: HTTP2Events {
   func canWrite(_ stream: HTTP2Stream, on session: HTTP2Session) { request(of: stream)?.canWrite() }
 
   func settingsReceived(on session: HTTP2Session) {
+    caller.isOfOneClient = session.peerHasOneClient
     guard caller.port.isMeshInbound, let carrier, let patience = Patience(toldIn: session) else { return }
     if callerWatch == nil {
       callerWatch = CallerWatch(of: self, on: carrier.descriptor, patience)

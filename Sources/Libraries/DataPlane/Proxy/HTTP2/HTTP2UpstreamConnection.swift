@@ -266,6 +266,7 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     self.carrier = carrier
     phase = .established
     hear()
+    if isMesh, key.login != 0 { session.announceOneClient() }
     if isMesh { watch(carrier.descriptor) }
     look(for: .timer)
     if peer?.isOfNode != true { beginRequests() }

@@ -21,6 +21,12 @@ final class DownstreamConnectionInfo {
   var tls: TLSSession?
   /// Requests come as streams of one HTTP/2 connection.
   var isHTTP2 = false
+  /// The calling node has said that it keeps this connection for one client.
+  var isOfOneClient: Bool = false
+  /// The number of the client's `ConnectionLogin` on this worker; 0 if it has none.
+  var login: UInt32 = 0
+  /// The key of the endpoint at which the client has logged in last. Only that one knows the login.
+  var loginEndpoint: UInt64?
 
   /// The destination of a connection inside a CONNECT tunnel or from a forwarded port, whose requests do not name it.
   struct Destination {

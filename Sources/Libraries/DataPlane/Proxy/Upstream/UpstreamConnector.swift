@@ -57,6 +57,12 @@ struct UpstreamConnector {
     for connection in worker.http2Upstreams.all where isOutdated(connection.terms) { connection.retire() }
   }
 
+  /// Ends the connections that were kept for a client's `ConnectionLogin`.
+  func retireConnections(ofLogin login: UInt32) {
+    for connection in worker.upstreams.all.values.filter({ $0.key.login == login }) { connection.retire() }
+    for connection in worker.http2Upstreams.all where connection.key.login == login { connection.retire() }
+  }
+
   private func shorten(
     _ terms: inout UpstreamConnectionLimits, ofConnectionTo address: SocketAddress, _ security: UpstreamSecurity,
     _ state: ServingState
@@ -114,6 +120,10 @@ struct UpstreamConnector {
     func open(within timeout: Duration) throws(ProxyError.ConnectFailure) -> HTTP2UpstreamConnection? {
       guard countConnection(key, terms) else { return nil }
       var terms = terms
+      if !key.allowsReuse {
+        terms.requestsMax = 1
+        terms.streamsMax = 1
+      }
       do throws(ProxyError.ConnectFailure) {
         let stream = try upstreamStream(to: address, security, state, for: .http2, keepAlive: terms.tcpKeepAlive, from: origin)
         shorten(&terms, ofConnectionTo: address, security, state)

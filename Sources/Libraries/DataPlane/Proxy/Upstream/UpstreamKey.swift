@@ -36,6 +36,8 @@ struct UpstreamKey: Hashable {
 
   /// A number for the source workload.
   private let source: Int32
+  /// The `DownstreamConnectionInfo.login` of the only client that may use the connection; 0 if all may.
+  private(set) var login: UInt32 = 0
   private var endpoint: UInt64
   let security: Security
   /// False where one connection serves one request only.
@@ -112,6 +114,26 @@ struct UpstreamKey: Hashable {
     return key
   }
 
+  /// The key whose `maxConnections` the connection of a login shares.
+  var withoutLogin: UpstreamKey {
+    var key = self
+    key.login = 0
+    return key
+  }
+
+  /// See `ConnectionLogin`. An HTTP/2 connection is counted by itself, because none would close to make room for it.
+  mutating func keep(forLogin number: UInt32, http2: Bool) {
+    login = number
+    if http2 { endpoint ^= UInt64(number) &* 0xC2B2_AE3D_27D4_EB4F }
+  }
+
+  /// Narrows the key to one request that logs in. Another node does that for its own connection to the application.
+  mutating func keepForOneLogin(http2: Bool) {
+    if isMesh { return }
+    allowsReuse = false
+    if http2 { endpoint = ~endpoint }
+  }
+
   /// Separates the pools of clusters with different limits.
   @inline(__always) mutating func confine(toPool hash: Int?) {
     endpoint = (endpoint ^ UInt64(truncatingIfNeeded: hash ?? 0)) &* 31
@@ -149,7 +171,7 @@ struct UpstreamKey: Hashable {
 
   func hash(into hasher: inout Hasher) {
     // Hash a single word: the other fields seldom differ for one endpoint, and every request pays for hashing.
-    hasher.combine(endpoint ^ UInt64(truncatingIfNeeded: source) &* 0x9E37_79B9_7F4A_7C15)
+    hasher.combine(endpoint ^ UInt64(truncatingIfNeeded: source ^ Int32(bitPattern: login)) &* 0x9E37_79B9_7F4A_7C15)
   }
 
   /// A pool key for an address that is not a snapshot endpoint. The hash is seeded per process, so that clients, who choose the

@@ -71,6 +71,9 @@ final class UpstreamPool {
   private(set) var count = 0
   /// The number of open connections, including busy ones.
   private var open: [UpstreamKey: Int] = [:]
+  /// The number of those that belong to a `ConnectionLogin`.
+  private var openForLogins: Int = 0
+  private var lastLogin: UInt32 = 0
   var all: [ObjectIdentifier: HTTP1Upstream] = [:]
   /// The generation of the latest state that changed the limits of any pool.
   var limitsSince: UInt64 = 0
@@ -135,18 +138,41 @@ final class UpstreamPool {
   func remove(_ carrier: TLSCarrier) { carriers[ObjectIdentifier(carrier)] = nil }
   func closeCarriers() { for carrier in Array(carriers.values) { carrier.close() } }
 
-  func hasConnections(_ key: UpstreamKey) -> Bool { open[key.counted] != nil }
-  func opened(_ key: UpstreamKey) { open[key.counted, default: 0] += 1 }
+  /// A number for a client that logs in; nil if such clients have too many connections.
+  func newLogin() -> UInt32? {
+    guard openForLogins < ProxyLimits.connectionsOfLogins, lastLogin < .max else { return nil }
+    lastLogin += 1
+    return lastLogin
+  }
+
+  func hasConnections(_ key: UpstreamKey) -> Bool { open[key.counted.withoutLogin] != nil }
+
+  func opened(_ key: UpstreamKey) {
+    open[key.counted, default: 0] += 1
+    guard key.login != 0 else { return }
+    openForLogins += 1
+    opened(key.withoutLogin)
+  }
+
   func closed(_ key: UpstreamKey) {
+    if key.login != 0 {
+      openForLogins -= 1
+      closed(key.withoutLogin)
+    }
     let key = key.counted
     guard let left = open[key] else { return }
     open[key] = left > 1 ? left - 1 : nil
     if left <= 1 { idle[key] = nil }
   }
 
-  /// The idle connection that was used longest ago, to make room for another.
+  /// The idle connection that was used longest ago, to make room for another. Those of logins go last.
   func takeOldest(_ key: UpstreamKey) -> HTTP1Upstream? {
-    guard let shelf = idle[key.counted], !shelf.connections.isEmpty else { return nil }
+    let key = key.counted.withoutLogin
+    var shelf = idle[key]
+    if openForLogins > 0, shelf?.connections.isEmpty != false {
+      shelf = idle.first { $0.key.withoutLogin == key && !$0.value.connections.isEmpty }?.value
+    }
+    guard let shelf, !shelf.connections.isEmpty else { return nil }
     count -= 1
     return shelf.connections.removeFirst()
   }

@@ -213,6 +213,7 @@ final class ClusterCall: UpstreamObserver, TimerHandler, RequestSubject {
     // The proxy's own gRPC calls use HTTP/2 whatever the port declares. A mirror gets the protocol that the original would.
     let needsHTTP2 = terms.isGRPC && (!terms.isMirror || target.protocol == .auto)
     let speaksHTTP2 = address.speaksHTTP2 || needsHTTP2
+    if ConnectionLogin.isAsked(in: head.headers) { key.keepForOneLogin(http2: speaksHTTP2) }
     if speaksHTTP2, let place = worker.connector.http2Upstream(key, for: self) {
       return begin(on: place, isReady: place.isReady)
     }
