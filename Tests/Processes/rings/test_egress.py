@@ -65,7 +65,7 @@ class EgressMesh(Mesh):
         return self.client(["--capture", "private"], "curl", "-sf", "--cacert", self.certificate, *arguments)
 
     def proxied(self, *arguments):
-        return self.client([], "sh", "-c", 'exec curl -sf --proxy "$http_proxy" "$@"', "curl", "--cacert", self.certificate, *arguments)
+        return self.client([], "curl", "-sf", "--cacert", self.certificate, *arguments)
 
 
 def entry(host, *ports, **more):
@@ -86,7 +86,7 @@ def site(mesh_node, own_host):
         Path(site.directory, "resolv.conf").write_text(f"nameserver {NAME_SERVER}\n")
         subprocess.run(["mount", "--bind", f"{site.directory}/resolv.conf", "/etc/resolv.conf"], check=True)
         site.spawn("dnsmasq", ["dnsmasq", "--no-daemon", "--conf-file=", "--no-resolv", "--bind-interfaces", "--local=/#/",
-                               f"--listen-address={NAME_SERVER}", f"--address=/test/{OUTSIDE}"])
+                               f"--listen-address={NAME_SERVER}", f"--address=/test/local/svc/default/{OUTSIDE}"])
         site.serve()
         site.write_config("mesh.json", stream(mesh_config("outboundTrafficPolicy: {mode: REGISTRY_ONLY}")))
         site.start()
@@ -208,6 +208,14 @@ def test_services_of_kubernetes_lead_outside(site, curl):
         for allowing in entry("news.test", HTTP, resolution="DNS"), document("Sidecar", "any", {"outboundTrafficPolicy": {"mode": "ALLOW_ANY"}}):
             with site.applied(allowing):
                 assert curl("http://bare/") == f"{OUTSIDE}:80"
+
+
+def test_any_server_may_be_called_but_not_by_a_name_of_the_mesh(site, curl):
+    """The name server has an address for each of these names, as with a wildcard in a search domain."""
+    with site.applied(document("Sidecar", "any", {"outboundTrafficPolicy": {"mode": "ALLOW_ANY"}})):
+        assert curl("https://news.test/") == f"{OUTSIDE}:443 news.test"
+        for name in "payments.default.svc.cluster.local", "payments.default.svc", "payments.default":
+            assert curl(f"http://{name}/") == curl("--insecure", f"https://{name}/") == REFUSED
 
 
 @pytest.fixture(scope="module")

@@ -88,14 +88,14 @@ import Testing
 
   @Test(arguments: [
     ("other.test", 443, "REGISTRY_ONLY", true), ("other.test", 443, "ALLOW_ANY", false),
-    ("a.cloud.test", 443, "REGISTRY_ONLY", false),
+    ("a.cloud.test", 443, "REGISTRY_ONLY", false), ("pay.default.svc.cluster.local", 443, "REGISTRY_ONLY", false),
     ("other.test", 80, "REGISTRY_ONLY", false), ("other.test", 5432, "REGISTRY_ONLY", false),
   ])
   func `a name is resolved only where it would be refused and an entry lists addresses`(
     host: String, port: Int, mode: String, isResolved: Bool
   ) throws {
     let request = TCPRequest(host: Array(host.utf8), port: UInt16(port))
-    #expect(EntryLookup.needsAddresses(request, in: try snapshot(mode: mode).tcp[0]) == isResolved)
+    #expect(EntryLookup.needsAddresses(request, in: try snapshot(mode: mode).tcp[0], domain: "cluster.local") == isResolved)
   }
 
   @Test func `an ExternalName without ports is followed for clients of the proxy`() throws {

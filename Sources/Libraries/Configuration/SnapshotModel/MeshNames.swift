@@ -38,6 +38,21 @@ public struct MeshNames: Sendable {
   /// The hosts in `unclaimed` that once belonged to a Gateway's dedicated gateway workloads.
   public var absentGatewayHosts: Set<String> { Set(unclaimed.keys.filter { unclaimed[Self.gatewayMark + $0] != nil }) }
 
+  /// Whether the name can only mean a service, whether or not that exists. A name server outside must not be asked for it,
+  /// because a wildcard in the host's search domain would lead the call to a stranger.
+  ///
+  /// Of the form `NAME.NAMESPACE`, only `default` counts: `example.shop` and `db.prod` may be names outside.
+  public static func isOfService(_ name: String, domain: String) -> Bool {
+    let dot = UInt8(ascii: ".")
+    let bytes = name.utf8.dropLast(name.utf8.last == dot ? 1 : 0)
+    func has(_ part: String, before skipped: Int = 0) -> Bool {
+      bytes.dropLast(skipped).reversed().starts(with: part.utf8.reversed()) { ASCII.lowercased($0) == $1 }
+    }
+    if has(domain), has(".svc.", before: domain.utf8.count) { return true }
+    var dots: Int { bytes.count { $0 == dot } }
+    return (has(".svc") && dots > 1) || (has(".default") && dots == 1)
+  }
+
   /// Splits a host of the form `NAME.NAMESPACE.svc.DOMAIN`; nil for any other host, such as that of an instance.
   public static func service(ofHost host: String, domain: String) -> (name: String, namespace: String)? {
     let suffix = ".svc.\(domain)"

@@ -6,9 +6,10 @@ import SnapshotModel
 public enum EntryLookup {
   /// Whether an unknown host must be resolved to compare it with ServiceEntry `addresses`. A captured client resolves names
   /// itself, but a client of the explicit proxy does not.
-  public static func needsAddresses(_ request: TCPRequest, in table: TCPRouteTable) -> Bool {
+  public static func needsAddresses(_ request: TCPRequest, in table: TCPRouteTable, domain: String) -> Bool {
     guard table.isRegistryOnly, request.address.isEmpty, !request.host.isEmpty, let port = table.port(request.port),
-      port.recognizesAddresses, !UnexportedService.isInZone(request.host)
+      port.recognizesAddresses, !UnexportedService.isInZone(request.host),
+      !MeshNames.isOfService(String(decoding: request.host, as: UTF8.self), domain: domain)
     else { return false }
     return port.service(host: request.host, address: []) == nil
       && !port.serverNames.contains { $0.pattern.admits(request.host) }

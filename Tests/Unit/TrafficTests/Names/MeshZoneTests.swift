@@ -108,6 +108,18 @@ private func istio(_ kind: String, _ name: String, _ spec: String) -> String {
     for name in ["h2.shop.lan", "db.other.lan", "dbshop.lan"] { #expect(mesh.ask(name, search: search) == ["elsewhere"]) }
   }
 
+  @Test func `a name that can only mean a service is not looked up outside`() throws {
+    let mesh = try NamedMesh()
+    for name in ["pay.default", "pay.shop.svc", "pay-0.pay.shop.svc", "pay.\(Self.zone)"] {
+      #expect(mesh.ask(name) == ["unknown"] && mesh.ask("\(name).shop.lan", search: ["shop.lan"]) == ["unknown"])
+      #expect(MeshNames.isOfService(name.uppercased() + ".", domain: "cluster.local"))
+    }
+    for name in ["pay", "example.shop", "api.svc", "a.b.default", "a.svc.notcluster.local", "192.0.2.1"] {
+      #expect(mesh.ask("\(name).shop.lan", search: ["shop.lan"]) == ["elsewhere"])
+      #expect(!MeshNames.isOfService(name, domain: "cluster.local"))
+    }
+  }
+
   @Test func `a ServiceEntry takes only the addresses of its host`() throws {
     let mesh = try NamedMesh(
       istio("ServiceEntry", "pay", "hosts: [pay.test], \(Self.outside)")

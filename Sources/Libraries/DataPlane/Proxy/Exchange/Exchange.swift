@@ -375,7 +375,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
   /// Routes to a ServiceEntry, possibly after a DNS lookup of the host. Returns false if no entry can match.
   @inline(never) private func followServiceEntry() -> Bool {
     guard let entry = EntryRequest(self) else { return false }
-    guard EntryLookup.needsAddresses(entry.request, in: entry.table) else {
+    guard EntryLookup.needsAddresses(entry.request, in: entry.table, domain: snapshot.settings.domain) else {
       guard let route = entry.route(at: nil) else { return false }
       (routing.plan, routing.facts) = route
       follow(isFinal: true)

@@ -209,10 +209,14 @@ final class ServingState: Sendable {
     return snapshot.leaving[AccessPolicies.otherServices] == nil
   }
 
-  /// The external host to connect to when a local workload requests a host and port that match no service.
+  /// The external host to connect to when a local workload requests a host and port that match no service. It is empty, and so has
+  /// no address, if the name belongs to the mesh.
   func outsideHost(_ host: String, seenBy local: Int?) -> String {
-    guard !snapshot.names.services.isEmpty, let local, snapshot.localWorkloads.indices.contains(local) else { return host }
-    return MeshZone(table: snapshot.localWorkloads[local].outbound, in: snapshot).externalName(of: host) ?? host
+    var host = host
+    if !snapshot.names.services.isEmpty, let local, snapshot.localWorkloads.indices.contains(local) {
+      host = MeshZone(table: snapshot.localWorkloads[local].outbound, in: snapshot).externalName(of: host) ?? host
+    }
+    return MeshNames.isOfService(host, domain: snapshot.settings.domain) ? "" : host
   }
 
   /// The manager of a client's connection.

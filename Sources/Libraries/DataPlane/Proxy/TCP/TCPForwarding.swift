@@ -113,7 +113,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
   /// Goes on after the gateway's policies. A host name is first resolved if only its address can match a ServiceEntry.
   func start() {
     guard routeInput.way == .mesh, routeInput.request.address.isEmpty, !routeInput.isForServerName, let table,
-      EntryLookup.needsAddresses(routeInput.request, in: table)
+      EntryLookup.needsAddresses(routeInput.request, in: table, domain: snapshot.settings.domain)
     else { return peekOrBegin() }
     EntryResolver(worker: worker, table: table).resolve(routeInput.request) { [self] address in
       guard phase != .closed else { return }

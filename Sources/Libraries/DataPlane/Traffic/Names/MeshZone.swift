@@ -38,7 +38,7 @@ public struct MeshZone: Sendable {
   }
 
   /// Answers from the first of `name` and its shortened forms that the mesh knows, or else from a wildcard ServiceEntry. Any
-  /// other name is unknown if it lies in the mesh's zone, and goes upstream if not.
+  /// other name is unknown if it lies in the mesh's zone or can only mean a service, and goes upstream if not.
   ///
   /// - Parameters:
   ///   - shortened: the name without each search domain that it ends in.
@@ -60,7 +60,9 @@ public struct MeshZone: Sendable {
     if let covering = ([name] + shortened).lazy.compactMap(wildcard).first, kind.leadsToAddresses || isInZone(name) {
       return .records(Self.records(covering.virtualAddresses).filter { $0.kind == kind || kind == .any })
     }
-    return isInZone(name) ? .unknown : .elsewhere
+    if isInZone(name) { return .unknown }
+    let isOfService: Bool = ([name] + shortened).contains { MeshNames.isOfService($0, domain: domain) }
+    return isOfService && routedService(name) == nil ? .unknown : .elsewhere
   }
 
   /// The name outside the mesh that an ExternalName Service stands for, for clients that leave resolving to their proxy.

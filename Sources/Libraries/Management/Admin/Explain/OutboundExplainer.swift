@@ -111,7 +111,7 @@ struct OutboundExplainer {
       return explain(target, to: request, routedAs: behind.host)
     }
     let host = String(decoding: called.host, as: UTF8.self)
-    if EntryLookup.needsAddresses(called, in: table) {
+    if EntryLookup.needsAddresses(called, in: table, domain: snapshot.settings.domain) {
       let addresses = await explainLookup.addresses(ofOutside: host) ?? []
       let requests = addresses.map { TCPRequest(to: $0, port: called.port) }
       if let listed = requests.first(where: { EntryLookup.isListed($0, in: table) }) {
@@ -125,9 +125,15 @@ struct OutboundExplainer {
       explanation.end(as: .notFound, missing.reply.body, reply: missing.reply)
       if target.isOpaque { explanation.verdict.status = nil }
     }
+    let outside = zone.externalName(of: host) ?? host
+    if explanation.verdict.kind == .passthrough, MeshNames.isOfService(outside, domain: snapshot.settings.domain) {
+      explanation.end(
+        as: .notFound, "the caller sees no service \(outside) with this port, and such a name never leaves the mesh",
+        reply: target.isOpaque ? nil : LocalReply(.connectFailed(.dns)))
+    }
     // Skip the DNS lookup if its result cannot lead to a workload.
     if explanation.verdict.kind == .passthrough, mayBeOfWorkload(port: called.port),
-      let address = await explainLookup.addresses(ofOutside: zone.externalName(of: host) ?? host)?.first
+      let address = await explainLookup.addresses(ofOutside: outside)?.first
     {
       target.passedTo = .ip(address, port: called.port)
     }

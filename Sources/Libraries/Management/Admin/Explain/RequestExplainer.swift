@@ -141,7 +141,7 @@ struct RequestExplainer {
   private func addHintAtWrongPort(
     of request: ExplainRequest, _ target: ExplainTarget, to explanation: inout Explanation, _ snapshot: MeshSnapshot
   ) {
-    if [.passthrough, .blackHole].contains(explanation.verdict.kind),
+    if [.passthrough, .blackHole, .notFound].contains(explanation.verdict.kind),
       let ports = ServicePorts(of: target.host, in: request.namespace, snapshot), !ports.contains(target.port)
     {
       explanation.verdict.sentence += "; \(ports.words), not \(target.port)"

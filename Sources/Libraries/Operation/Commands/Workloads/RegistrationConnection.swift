@@ -79,8 +79,7 @@ extension WorkloadEventLine {
   /// The environment variables for a command that runs as the registered workload.
   func environment(workloadSocket: String, user: HostUser?) -> [String: String] {
     var environment = currentEnvironment()
-    // An inherited proxy setting would bypass the mesh.
-    for name in ProxyVariables.plain { environment[name] = nil }
+    ProxyVariables.remove(from: &environment)
     if let path = resolvedPath(workloadSocket) { environment["SPIFFE_ENDPOINT_SOCKET"] = "unix://\(path)" }
     environment["MESH_NODE"] = node
     environment["MESH_WORKLOAD"] = workload

@@ -167,11 +167,12 @@ final class WorkloadSupervisor {
 
   private func startCommand(_ event: WorkloadEventLine) throws {
     var environment = event.environment(workloadSocket: workloadSocket, user: user)
+    let inherited = environment
     if let proxy = Self.outboundProxy(event) {
-      if child == nil, let warning = ProxyVariables.warning(about: environment) { Terminal.warn(warning) }
-      environment.merge(ProxyVariables.leading(to: proxy)) { $1 }
+      if child == nil, let warning = ProxyVariables.warning(about: inherited) { Terminal.warn(warning) }
+      environment.merge(ProxyVariables.leading(to: proxy, besides: inherited)) { $1 }
     }
-    environment.merge(xds?.environment(event) ?? [:]) { $1 }
+    xds?.edit(&environment, event, inherited: inherited)
     environment["HOSTNAME"] = "\(event.workload)-\(event.node)"
     child = try ChildProcess(command, environment: environment, diesWithParent: true, user: user)
   }

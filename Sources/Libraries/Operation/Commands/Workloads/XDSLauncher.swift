@@ -72,11 +72,16 @@ final class XDSLauncher {
     return (try? BlockingConnection(to: proxy, timeout: .seconds(1))) != nil
   }
 
-  /// The environment variables to set for the application.
-  func environment(_ registration: WorkloadEventLine) -> [String: String] {
-    if let proxy = sidecarProxy(registration) { return ProxyVariables.leading(to: "http://\(proxy)") }
-    // An empty `grpc_proxy` keeps gRPC from using `http_proxy`.
-    return ["GRPC_XDS_BOOTSTRAP": path(Self.grpcFile), "GRPC_EXPERIMENTAL_XDS_SNI": "true", "grpc_proxy": ""]
+  /// Sets the environment variables of the application.
+  func edit(_ environment: inout [String: String], _ registration: WorkloadEventLine, inherited: [String: String]) {
+    if let proxy = sidecarProxy(registration) {
+      return environment.merge(ProxyVariables.leading(to: "http://\(proxy)", besides: inherited)) { $1 }
+    }
+    environment["GRPC_XDS_BOOTSTRAP"] = path(Self.grpcFile)
+    environment["GRPC_EXPERIMENTAL_XDS_SNI"] = "true"
+    // gRPC has to reach the endpoints itself. An empty `grpc_proxy` keeps it from using the proxy, except in Go.
+    environment["grpc_proxy"] = ""
+    for name in ProxyVariables.secure { environment[name] = inherited[name] }
   }
 
   /// Lets Envoy's in-flight requests finish, which the node cannot see.
