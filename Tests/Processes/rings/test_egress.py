@@ -21,6 +21,7 @@ OUTSIDE, OTHER, NAME_SERVER = "198.51.100.1", "198.51.100.2", "198.51.100.53"
 NAMES = ["news.test", "api.pay.test", "*.cloud.test"]
 HTTP, HTTPS = {"number": 80, "name": "http", "protocol": "HTTP"}, {"number": 443, "name": "https", "protocol": "HTTPS"}
 REFUSED = "refused"
+UNKNOWN_SERVICE = ["payments.default.svc.cluster.local", "payments.default.svc", "payments.default"]
 
 
 def respond(request):
@@ -86,7 +87,7 @@ def site(mesh_node, own_host):
         Path(site.directory, "resolv.conf").write_text(f"nameserver {NAME_SERVER}\n")
         subprocess.run(["mount", "--bind", f"{site.directory}/resolv.conf", "/etc/resolv.conf"], check=True)
         site.spawn("dnsmasq", ["dnsmasq", "--no-daemon", "--conf-file=", "--no-resolv", "--bind-interfaces", "--local=/#/",
-                               f"--listen-address={NAME_SERVER}", f"--address=/test/local/svc/default/{OUTSIDE}"])
+                               f"--listen-address={NAME_SERVER}", f"--address=/test/{'/'.join(UNKNOWN_SERVICE)}/{OUTSIDE}"])
         site.serve()
         site.write_config("mesh.json", stream(mesh_config("outboundTrafficPolicy: {mode: REGISTRY_ONLY}")))
         site.start()
@@ -214,7 +215,7 @@ def test_any_server_may_be_called_but_not_by_a_name_of_the_mesh(site, curl):
     """The name server has an address for each of these names, as with a wildcard in a search domain."""
     with site.applied(document("Sidecar", "any", {"outboundTrafficPolicy": {"mode": "ALLOW_ANY"}})):
         assert curl("https://news.test/") == f"{OUTSIDE}:443 news.test"
-        for name in "payments.default.svc.cluster.local", "payments.default.svc", "payments.default":
+        for name in UNKNOWN_SERVICE:
             assert curl(f"http://{name}/") == curl("--insecure", f"https://{name}/") == REFUSED
 
 

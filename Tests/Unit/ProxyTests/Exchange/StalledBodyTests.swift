@@ -16,7 +16,7 @@ import Testing
       let stream = doors.connect(.gateway)
       stream.send(RawHTTP2.request(head, ends: false))
       _ = RawHTTP2.outcome(stream)
-      return doors.answer(.gateway, Self.post + "\r\nx")
+      return doors.answer(.gateway, Self.post + "\r\n<")
     }
     withExtendedLifetime(doors) {}
     #expect(answer.hasPrefix("HTTP/1.1 408 "))
@@ -27,18 +27,18 @@ import Testing
     let plan = Doors.Plan(
       options: Self.options,
       script: { origin, wire in
-        guard !wire.receive(until: "xy").isEmpty else { return }
+        guard wire.receive(until: "<>").hasSuffix("<>") else { return }
         origin.awaitPermission()
         wire.send("HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 0\r\n\r\n")
       })
     let (answers, _, _) = try await Doors.open(plan) { doors -> [String] in
       let (quiet, grpc, inside) = (doors.connect(.gateway), doors.connect(.gateway), doors.connect(.outbound))
-      quiet.send(Self.post + "\r\nxy")
-      grpc.send(Self.post + "Content-Type: application/grpc\r\n\r\nx")
-      inside.send(Self.post + "\r\nx")
+      quiet.send(Self.post + "\r\n<>")
+      grpc.send(Self.post + "Content-Type: application/grpc\r\n\r\n<")
+      inside.send(Self.post + "\r\n<")
       // The end of a later request shows that the limit has passed.
-      let stalled = doors.answer(.gateway, Self.post + "\r\nx")
-      for wire in [grpc, inside] { wire.send("y") }
+      let stalled = doors.answer(.gateway, Self.post + "\r\n<")
+      for wire in [grpc, inside] { wire.send(">") }
       for _ in 0..<3 { doors.plain.permit() }
       return [stalled, quiet.receiveAll(), grpc.receiveAll(), inside.receiveAll()]
     }

@@ -901,7 +901,9 @@ final class Exchange: UpstreamObserver, TimerHandler {
   private func reuse(_ key: inout UpstreamKey, http2: Bool) -> Bool {
     key.allowsReuse = http2 || !head.wantsUpgrade
     attempt.isMesh = key.isMesh
-    if caller.login != 0 || lend(&head.headers, to: { $0.contains(.authorization) }) { ConnectionLogin(exchange: self).narrow(&key, http2: http2) }
+    if caller.login != 0 || lend(&head.headers, to: { $0.contains(.authorization) }) {
+      ConnectionLogin(exchange: self).narrow(&key, http2: http2)
+    }
     if http2 {
       if head.headers.bytes.count > ProxyLimits.sharedHeadBytes, !attempt.isMesh { key.isForLongHeads = true }
       guard let place = worker.connector.http2Upstream(key, for: self) else { return false }
