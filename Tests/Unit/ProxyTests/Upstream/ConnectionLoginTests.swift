@@ -1,4 +1,5 @@
 import HTTPCodec
+import Networking
 import Proxy
 import TestSupport
 import Testing

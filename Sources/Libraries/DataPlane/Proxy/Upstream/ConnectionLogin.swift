@@ -1,5 +1,6 @@
 import HTTPCodec
 import Primitives
+import SnapshotModel
 
 /// NTLM and Kerberos log in a connection instead of a request, so the next client of that connection would be served as the same
 /// user. A client that has sent such credentials therefore gets upstream connections of its own, which end with its connection.
@@ -11,7 +12,7 @@ struct ConnectionLogin {
 
   private static let schemes: [[UInt8]] = ["ntlm", "negotiate", "kerberos"].map { Array($0.utf8) }
 
-  static func isAsked(in headers: borrowing HeaderBlock) -> Bool {
+  static func isAsked(in headers: HeaderBlock) -> Bool {
     guard headers.contains(.authorization) else { return false }
     let bytes = headers.bytes
     for field in headers.fields where field.known == .authorization && !field.isRemoved {
