@@ -99,6 +99,8 @@ public enum ProxyLimits {
   /// The most idle upstream connections that a worker keeps, if the node has enough descriptors. It covers a burst of clients.
   /// Keeping a connection takes a few KiB, which is cheaper than opening it again.
   static let idleUpstreams = 16_384
+  /// With this many upstream connections of a worker tied to clients, a further client's login lasts for one request.
+  static let connectionsOfLogins: Int = 1024
   /// Bytes of output buffer that an idle upstream connection keeps: room for a request's head.
   static let idleOutputBytes = 2048
   /// The most endpoints for which a worker remembers the server's observed idle timeout.
@@ -250,6 +252,8 @@ public struct ProxyOptions: Sendable {
   public var streamIdleTimeout: Duration?
   /// How long a client may read none of a response if `streamIdleTimeout` is unset (Envoy's stream default).
   public var stalledTimeout: Duration = .seconds(300)
+  /// How long a gateway waits for the next byte of a request's body if `streamIdleTimeout` is unset (nginx's default).
+  public var bodyTimeout: Duration = .seconds(60)
   /// Time for a TLS handshake with a client.
   public var handshakeTimeout: Duration = .seconds(10)
   /// The node's resource limits, above which clients are rejected.

@@ -375,7 +375,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
   /// Routes to a ServiceEntry, possibly after a DNS lookup of the host. Returns false if no entry can match.
   @inline(never) private func followServiceEntry() -> Bool {
     guard let entry = EntryRequest(self) else { return false }
-    guard EntryLookup.needsAddresses(entry.request, in: entry.table) else {
+    guard EntryLookup.needsAddresses(entry.request, in: entry.table, domain: snapshot.settings.domain) else {
       guard let route = entry.route(at: nil) else { return false }
       (routing.plan, routing.facts) = route
       follow(isFinal: true)
@@ -632,7 +632,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
   private func pickEndpoint(in cluster: ClusterIndex) -> Endpoint? {
     var request = PickRequest(hash: lease.isSticky ? stickyHash(cluster) : nil)
     let token = routing.facts.hasSession ? session.token : nil
-    request.preferred = token?.endpoint
+    request.preferred = token?.endpoint ?? caller.loginEndpoint
     filters?.overrideUpstream(&request, in: cluster)
     // The request has waited for the application of a workload that has admitted it, and must not be admitted twice.
     if queuePosition.isWoken, inboundAdmission?.limits != nil { request.preferred = lease.endpoint?.key }
@@ -901,6 +901,9 @@ final class Exchange: UpstreamObserver, TimerHandler {
   private func reuse(_ key: inout UpstreamKey, http2: Bool) -> Bool {
     key.allowsReuse = http2 || !head.wantsUpgrade
     attempt.isMesh = key.isMesh
+    if caller.login != 0 || lend(&head.headers, to: { $0.contains(.authorization) }) {
+      ConnectionLogin(exchange: self).narrow(&key, http2: http2)
+    }
     if http2 {
       if head.headers.bytes.count > ProxyLimits.sharedHeadBytes, !attempt.isMesh { key.isForLongHeads = true }
       guard let place = worker.connector.http2Upstream(key, for: self) else { return false }
@@ -908,7 +911,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
       return true
     }
     guard key.allowsReuse, !retries.mustOpenNew,
-      let idle = worker.upstreams.take(key, now: now, mustBeFresh: !head.method.isIdempotent)
+      let idle = worker.upstreams.take(key, now: now, mustBeFresh: needsFreshConnection)
     else { return false }
     attach(idle, isReady: true)
     return true
@@ -1089,15 +1092,23 @@ final class Exchange: UpstreamObserver, TimerHandler {
     guard !phase.isIdle, !body.hasEnded, !head.wantsUpgrade, let client else { return }
     do throws(MessageError) {
       while canTakeBody {
-        if filters?.takesRequestBody == false { return }
+        if filters?.takesRequestBody == false {
+          body.isAwaited = false
+          return
+        }
         switch try client.nextBodyEvent() {
         case .data:
           if managed?.buffer.isOverLimit == true { return requestBodyFailed(RequestBuffer.refusal) }
           if let failure = routing.builtins?.failure { throw failure }
         case .needMore:
+          if isGateway, !body.isAwaited {
+            body.isAwaited = true
+            if let limit = bodyLimit { client.awaitBody(within: limit) }
+          }
           attempt.upstream?.flush()
           return
         case .end:
+          body.isAwaited = false
           if let builtins = routing.builtins {
             let last = builtins.decode([], isLast: true)
             if let failure = builtins.failure { throw failure }
@@ -1114,6 +1125,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
       requestBodyFailed(ProxyReply(error))
       return
     }
+    body.isAwaited = false
     guard attempt.isReady, let upstream = attempt.upstream else { return }
     upstream.waitForRoom()
     upstream.flush()
@@ -1179,6 +1191,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
     if let tunnel { return tunnel.received(bytes) }
     info.requestBodyBytes += UInt64(bytes.count)
     body.movedAt = now
+    body.isAwaited = false
     client?.touch()
     // Stop forwarding an oversized body, so that the upstream cannot mistake it for a complete one.
     if managed?.buffer.isOverLimit == true { return }
@@ -1526,6 +1539,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
     var input = retryInput(after: outcome)
     failure.describe(in: &input)
     input.isOfNetwork = info.cause?.isOfNetwork == true
+    input.isThroughNode = isThroughNode
     if info.cause == .nodeUnreachable { lease.suspectNode() }
     if retryAtWorkload(input) { return }
     input.mayRepick = clusterOfLocalCall != nil && hasOtherEndpoint

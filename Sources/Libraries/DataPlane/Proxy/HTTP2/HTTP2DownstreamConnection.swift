@@ -109,6 +109,7 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
   private func ended() {
     callerWatch.take()?.stop()
     session.connectionLost()
+    if caller.login != 0 { worker.connector.retireConnections(ofLogin: caller.login) }
     timer.cancel(on: worker.loop)
     for request in spare { request.exchange.client = nil }
     spare = []
@@ -217,7 +218,7 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
         let isStillSendingResponse: Bool = request.stream?.isSwallowing == false
         guard isStillSendingResponse else { continue }
       }
-      let rest = request.movedAt + streamLimit(of: request.exchange.manager) - now
+      let rest = request.movedAt + (request.exchange.bodyLimit ?? streamLimit(of: request.exchange.manager)) - now
       if rest <= .zero { giveUp(request) } else { next = min(next, rest) }
     }
     isWatchingIdleConnection = false
@@ -229,7 +230,7 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
     if request.exchange.phase.isIdle {
       // The response is complete, but the client is not reading it.
       request.abort()
-    } else if request.exchange.manager.streamIdleTimeout != nil || request.isFull {
+    } else if request.exchange.manager.streamIdleTimeout != nil || request.isFull || request.exchange.bodyLimit != nil {
       request.exchange.streamIdle()
     }
   }
@@ -280,6 +281,7 @@ extension HTTP2DownstreamConnection: HTTP2Events {
   func canWrite(_ stream: HTTP2Stream, on session: HTTP2Session) { request(of: stream)?.canWrite() }
 
   func settingsReceived(on session: HTTP2Session) {
+    caller.isOfOneClient = session.peerHasOneClient
     guard caller.port.isMeshInbound, let carrier, let patience = Patience(toldIn: session) else { return }
     if callerWatch == nil {
       callerWatch = CallerWatch(of: self, on: carrier.descriptor, patience)
