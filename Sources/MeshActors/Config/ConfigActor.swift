@@ -131,7 +131,8 @@ public distributed actor ConfigActor: MeshActor {
     let decision = admission.decision.warningOfNoReturn(from: base)
     guard decision.reply.isAccepted else { return .answered(decision.reply) }
     let records: AuxiliaryChange? =
-      decision.changesAnything ? MigratedPermissions.storing(on: base, with: admission.auxiliary) : admission.auxiliary
+      decision.changesAnything
+      ? MigratedPermissions.storing(on: base, gateways: cluster.view.gateways, with: admission.auxiliary) : admission.auxiliary
     // Commit even a no-op change, since only the Raft log proves that no other role holder has changed the objects.
     let entry = ObjectTransaction(
       puts: decision.puts, deletes: decision.deletes, expectedRevision: LogIndex(decision.reply.revision),
@@ -278,6 +279,8 @@ public distributed actor ConfigActor: MeshActor {
     let isolatesTenants = view.control.settings.isolatesTenants ?? isolatesTenants
     let sites = otherSites()
     if cachedReferences?.settings.isolatesTenants != isolatesTenants { cachedReferences = nil }
+    let guardsOfAllHosts: Set<ObjectKey> = MigratedGuards(in: view.control).candidates
+    cachedReferences?.settings.guardsOfAllHosts = guardsOfAllHosts
     // Only workload entries invalidate the settings. Node entries do not, since each node rewrites its own per revision.
     if let cached = cachedReferences, view.control.addresses.changes(since: cached.addresses).freed.isEmpty,
       view.registry.keysChanged(since: cached.mark)?.contains(where: { $0.kind == .workload }) == false
@@ -287,6 +290,7 @@ public distributed actor ConfigActor: MeshActor {
     }
     var settings = ReferenceRules.Settings(registeredIn: view, domain: domain)
     settings.isolatesTenants = isolatesTenants
+    settings.guardsOfAllHosts = guardsOfAllHosts
     var workloads: [NodeName: Int] = [:]
     for placed in view.registry.workloads(live: []) where !placed.entry.isGateway { workloads[placed.owner, default: 0] += 1 }
     settings.nodePorts = nodePorts

@@ -73,7 +73,8 @@ struct AbsentNames {
   ) {
     lastSweep = now
     let present = Set(snapshot.services.lazy.filter { !$0.isAbsent }.map(\.host)).union(snapshot.names.instanceHosts)
-    for name in Set(snapshot.names.unclaimed.keys).union(stored.keys) where absentSince[name] == nil && Companion(name) == nil {
+    for name in Set(snapshot.names.unclaimed.keys).union(stored.keys)
+    where absentSince[name] == nil && PortRecord(name: name) == nil {
       absentSince[name] = now
       foundAbsent.insert(name)
     }
@@ -84,11 +85,9 @@ struct AbsentNames {
   }
 
   private func hasExpired(_ name: String, in names: MeshNames, at now: Int64) -> Bool {
-    switch Companion(name) {
-    case .ports(let host): names.unclaimed[host] == nil && names.portRecords[host] != name
-    case .gatewayMark(let host): names.unclaimed[host] == nil && !names.gatewayHosts.contains(host)
-    case nil: names.unclaimed[name] != nil && now - (absentSince[name] ?? now) >= Self.lifetime
-    }
+    // A record of ports does not expire by time, but is freed with its host or once it is outdated.
+    if let host = PortRecord(name: name)?.host { return names.unclaimed[host] == nil && names.portRecords[host] != name }
+    return names.unclaimed[name] != nil && now - (absentSince[name] ?? now) >= Self.lifetime
   }
 
   /// The hosts removed from teams' ServiceEntries. Their addresses must be freed, or a team could exhaust the range.
@@ -104,24 +103,8 @@ struct AbsentNames {
   }
 }
 
-/// An entry of the address table that describes a host. It does not expire by time, but is freed with its host or once it is outdated.
-private enum Companion {
-  case ports(host: String)
-  case gatewayMark(host: String)
-
-  init?(_ name: String) {
-    if name.hasPrefix(MeshNames.gatewayMark) {
-      self = .gatewayMark(host: String(name.dropFirst(MeshNames.gatewayMark.count)))
-    } else if let record = PortRecord(name: name) {
-      self = .ports(host: record.host)
-    } else {
-      return nil
-    }
-  }
-}
-
 extension Service {
   fileprivate var namesInAddressTable: [String] {
-    origin == .registration ? [host, PortRecord(of: self).name, MeshNames.gatewayMark + host] : [host]
+    origin == .registration ? [host, PortRecord(of: self).name] : [host]
   }
 }

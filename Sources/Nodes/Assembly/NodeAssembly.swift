@@ -152,7 +152,7 @@ extension NodeParts {
     // Order matters: access controls are checked as stored, and a trial's objects must also pass through `Confinement`.
     let inputs: [any SnapshotInput] = [
       features.guardObjects, TrialFeed(cluster.local), features.confinement, siteFeed, features.releases, features.keyServers,
-      logins, features.gatewayVIPs, capture, ChallengeFeed(),
+      logins, features.gatewayVIPs, capture, ChallengeFeed(), DedicationFeed(),
     ]
     let subscribers: [any SnapshotSubscriber] =
       [capture, features.gatewayVIPs, features.keyServers, features.restrictionWatchers, sites] + readers

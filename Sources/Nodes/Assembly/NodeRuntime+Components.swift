@@ -61,6 +61,7 @@ extension NodeRuntime {
         try await cluster.publish(opaque: $0)
       },
       maintenanceController,
+      DedicationRecorder(cluster: access),
       BackgroundJob { await ControlKeyFile(in: self.parts.directory).follow(self.cluster) },
       BackgroundJob { await UnusedMark(in: self.parts.directory).removeOnceUsed(by: self.cluster) },
       ReplacedProcessWatch(replaced: features.replaced),

@@ -26,6 +26,18 @@ struct MigrationProblems: NodeComponent {
         "the upgrade has kept that objects of the namespace \(permission.namespace) may \(permission.act)", id: permission.id,
         after: "if they need that, add \(permission.grant) to the cluster file of every node, and reload the nodes")
     }
+    found += confinement.migratedGuards.kept(at: cluster.view.gateways).sorted().prefix(Self.shownMax).map { key in
+      Self.problem(
+        "the upgrade has kept that \(key) guards the host names of all namespaces at the default gateway",
+        id: MigratedGuards.id(of: key), after: "if the other namespaces need that, copy it to \(rules.rootNamespace)")
+    }
+    let loopbacks: [String] = confinement.feed.objects.values.compactMap { Exposure.targetOnEveryHost(of: $0.object) }
+    found += Set(loopbacks).sorted().prefix(Self.shownMax).map { target in
+      Problem(
+        .migratedPermission, "the upgrade has kept that every gateway publishes the \(target) of its own host",
+        remedy: "for each host name that mesh-node expose --list shows with it, run on the program's host: mesh-node expose "
+          + "\(target) HOST; if the program runs on several hosts, attach it there as one service, and expose that")
+    }
     if UnrecordedKubeconfigs(in: cluster.view.control).areAccepted, await kubernetes.address != nil {
       found.append(
         Self.problem(

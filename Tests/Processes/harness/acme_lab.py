@@ -218,10 +218,11 @@ acl:\n  - id: acme\n    key: [acme, old]\n    action: update\nzone:\n  - domain:
             return shown.pop() if len(shown) == 1 and other_than not in shown else None
         return eventually(common, f"all gateways serve {name}", seconds)
 
-    def ask(self, url: str, method: str = "GET", headers: dict[str, str] | None = None, body: bytes | None = None, source: str = "127.0.0.1") -> Reply:
-        """At the gateway of n1, without the balancer."""
+    def ask(self, url: str, method: str = "GET", headers: dict[str, str] | None = None, body: bytes | None = None, source: str = "127.0.0.1",
+            node: str = "n1") -> Reply:
+        """At the gateway of one node, without the balancer."""
         parts = urllib.parse.urlsplit(url)
-        address = self.addresses["n1"], parts.port or (443 if parts.scheme == "https" else 80)
+        address = self.addresses[node], parts.port or (443 if parts.scheme == "https" else 80)
         with contextlib.closing(http.client.HTTPConnection(*address, timeout=30, source_address=(source, 0))) as client:
             client.connect()
             if parts.scheme == "https":

@@ -268,4 +268,6 @@ def test_mistakes_are_named_and_change_nothing(door, arguments, code, words):
 def test_a_program_on_loopback_needs_no_permission(door):
     assert "leads to 127.0.0.1:8000" in door.command("expose", "127.0.0.1:8000", f"hard.{ZONE}", "--issuer", "pebble")
     assert "127.0.0.1" in door.command("get", "serviceentry", "-n", "istio-system", "-o", "json")
+    # The nodes share this host's loopback, so the program stands for an unrelated one on n2's.
+    assert [door.ask(f"https://hard.{ZONE}/", node=node).status for node in ("n1", "n2")] == [200, 503]
     door.command("expose", "--remove", f"hard.{ZONE}")

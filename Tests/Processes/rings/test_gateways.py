@@ -364,18 +364,20 @@ metadata: {{name: {name}}}
 spec: {{parentRefs: [{{name: {name}}}], hostnames: [{name}.test], rules: [{{backendRefs: [{{name: web, port: 9001}}]}}]}}
 """ for name in ("external", "internal")))
     public, inner = (site.addresses["n1"], 8092), (site.inner, 8092)
-    assert f"{site.inner}:8092" in site.command("gateway", "add", "--for", "internal", "--address", site.inner, node="n2")
+    assert f"{site.inner}:8092" in site.command("gateway", "add", "office", "--for", "internal", "--address", site.inner, node="n2")
     served(inner, "/head", "internal.test")
     eventually(lambda: get(public, "/head", "internal.test")[0] == 404, "the default gateway has given the Gateway up")
     assert get(inner, "/head", "external.test")[0] == 404
-    eventually(lambda: any(item["name"] == "internal-istio" and item.get("address") for item in site.json("services")), "the service has its address")
 
     site.processes["n2"].send_signal(signal.SIGTERM)
     site.processes["n2"].wait(30)
-    eventually(lambda: "internal-istio" not in site.command("gateway", "list") and get(public, "/head", "external.test")[0] == 503, "n1 knows that n2 has stopped")
+    eventually(lambda: "office" not in site.command("gateway", "list") and get(public, "/head", "external.test")[0] == 503, "n1 knows that n2 has stopped")
     assert get(public, "/head", "internal.test")[0] == 404
+    eventually(lambda: "its own gateways on n2 are down" in " ".join(site.outcome("top", "-o", "json")[1].split()), "top names the Gateway")
     site.start_node("n2")
     served(inner, "/head", "internal.test")
+    code, said = site.outcome("gateway", "remove", "--for", "internal")
+    assert code != 0 and "has its gateways on n2" in said, said
 
     site.command("gateway", "remove", "--for", "internal", node="n2")
     served(public, "/head", "internal.test")

@@ -348,7 +348,7 @@ def test_only_tokens_of_the_policys_issuers_replace_the_login(site):
     token = f"Bearer {signed}.{base64url(hmac.digest(key, signed.encode(), 'sha256'))}"
     rules = f"selector: {{matchLabels: {{istio: ingressgateway}}}}, jwtRules: [{{issuer: store, jwks: '{keys}'}}]"
     staff = site.provider.objects("staff", target("staff"), oidc="passThroughAuthHeader: true")
-    with site.applied(document("security.istio.io/v1", "RequestAuthentication", "store", rules, "store"), routes("staff"), staff):
+    with site.applied(document("security.istio.io/v1", "RequestAuthentication", "store", rules), routes("staff"), staff):
         assert site.get("staff", authorization=token).status == 401
         site.apply(staff.replace("metadata: {name: staff, namespace: default}\n", "metadata: {name: staff, annotations: {mesh-node.io/token-issuers: store}}\n"))
         assert site.get("staff", authorization=token).status == 200

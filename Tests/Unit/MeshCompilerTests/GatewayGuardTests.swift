@@ -37,12 +37,22 @@ import Testing
 
   private func names(_ rules: AuthorizationRules?) -> [String] { rules?.rules.map(\.origin.policy) ?? [] }
 
-  @Test func `a policy of any namespace that selects the gateway holds there, unless tenants are isolated`() throws {
+  @Test(arguments: [false, true])
+  func `a policy that selects the gateway holds for the Gateways of its namespace`(isolatesTenants: Bool) throws {
     let text =
-      Self.door + policy("selecting", in: "istio-ingress", "\(Self.selector), action: DENY, rules: [{}]")
-      + policy("of-namespace", in: "istio-ingress", "action: DENY, rules: [{}]")
-    #expect(names(try compile(text).gateways[0].access.requests.deny) == ["selecting"])
-    #expect(try compile(text) { $0.isolatesTenants = true }.gateways[0].access.isEmpty)
+      Self.door + policy("selecting", in: "default", "\(Self.selector), action: DENY, rules: [{}]")
+      + policy("of-namespace", in: "default", "action: DENY, rules: [{}]")
+      + policy("foreign", in: "edge", "\(Self.selector), action: DENY, rules: [{}]")
+    #expect(names(try compile(text) { $0.isolatesTenants = isolatesTenants }.gateways[0].access.requests.deny) == ["selecting"])
+  }
+
+  @Test func `it holds for Istio's Gateway beside one of the Gateway API that has further policies`() throws {
+    let targeted = "targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: api}], action: DENY, rules: [{}]"
+    let text =
+      Self.door + gateway("api").replacing("protocol: HTTP", with: "protocol: HTTP, hostname: api.test")
+      + policy("guest", in: "default", "\(Self.selector), action: DENY, rules: [{}]") + policy("own", in: "default", targeted)
+    let listener = try compile(text).gateways[0]
+    #expect([0, nil].map { Set(names(listener.access(ofGuardian: $0).requests.deny)) } == [["guest", "own"], ["guest"]])
   }
 
   @Test(arguments: [
@@ -65,7 +75,8 @@ import Testing
   @Test func `it comes and goes with a change`() throws {
     var compiler = SnapshotCompiler(settings: try Fixture.settings())
     let objects = Fixture.stored(
-      Self.door + policy("other", in: "default", "") + policy("a", in: "edge", "\(Self.selector), action: DENY, rules: [{}]"))
+      Self.door + policy("other", in: "default", "") + policy("a", in: "default", "\(Self.selector), action: DENY, rules: [{}]")
+    )
     compiler.replace(workloads: try workloads())
     for (count, expected) in [(2, []), (3, ["a"]), (2, [])] {
       compiler.replace(objects: Array(objects.prefix(count)))
@@ -73,8 +84,9 @@ import Testing
     }
   }
 
-  @Test func `it comes and goes with the isolation of tenants`() throws {
+  @Test func `one that an upgrade has kept holds for all namespaces, unless tenants are isolated`() throws {
     var compiler = SnapshotCompiler(settings: try Fixture.settings())
+    compiler.use(guardsOfAllHosts: [ObjectKey(kind: .authorizationPolicy, namespace: "edge", name: "a")])
     compiler.replace(workloads: try workloads())
     compiler.replace(
       objects: Fixture.stored(Self.door + policy("a", in: "edge", "\(Self.selector), action: DENY, rules: [{}]")))
@@ -85,22 +97,46 @@ import Testing
   }
 
   @Test func `another namespace does not widen what was allowed for the gateway itself`() throws {
-    let guest = Self.door + policy("guest", in: "edge", "\(Self.selector), rules: [{}]")
+    let guest = Self.door + policy("guest", in: "default", "\(Self.selector), rules: [{}]")
     let both = try compile(guest + policy("own", in: "istio-system", "\(Self.selector), rules: [{}]")).gateways[0].access
       .requests
     #expect(names(both.allow) == ["own"] && both.allowAtServices.map(names) == [["guest"]])
     let closed = try compile(guest + policy("nothing", in: "istio-system", "")).gateways[0].access.requests
     #expect(names(closed.allow) == ["guest"] && closed.allowAtServices.isEmpty, "as beside a gateway of that namespace")
+    let isolated = try compile(guest + policy("nothing", in: "istio-system", "")) { $0.isolatesTenants = true }
+    #expect(isolated.gateways[0].access.requests.allow?.rules.isEmpty == true)
   }
 
   @Test(arguments: ["RequestAuthentication", "WasmPlugin", "TrafficExtension", "EnvoyFilter"])
-  func `tokens, plug-ins and limits of another namespace hold there, too`(kind: String) throws {
-    let text = PolicyTexts.text(kind, namespace: "edge", app: "istio-ingressgateway").replacing(
-      "SIDECAR_INBOUND", with: "GATEWAY")
-    for isolatesTenants in [false, true] {
-      let gateway = try compile(Self.door + text) { $0.isolatesTenants = isolatesTenants }.localWorkloads[0]
-      #expect((gateway.access.tokens.isEmpty && gateway.filters.isEmpty && gateway.patches == nil) == isolatesTenants)
+  func `tokens, plug-ins and limits hold for the same Gateways`(kind: String) throws {
+    for (namespace, isKept, holds) in [("default", false, true), ("edge", false, false), ("edge", true, true)] {
+      let text = PolicyTexts.text(kind, namespace: namespace, app: "istio-ingressgateway").replacing(
+        "SIDECAR_INBOUND", with: "GATEWAY")
+      let snapshot = try compile(Self.door + text) { $0.guardsOfAllHosts = isKept ? Set(Fixture.stored(text).map(\.key)) : [] }
+      let gateway = snapshot.localWorkloads[0]
+      #expect((snapshot.gateways[0].access.tokens.isEmpty && gateway.filters.isEmpty && gateway.patches == nil) != holds)
+      #expect(gateway.filters.allSatisfy { $0.gateways == (isKept ? nil : ["default/door"]) })
     }
+  }
+
+  @Test func `on a port of several namespaces a request passes the filters of its route's Gateway, or none`() throws {
+    let text = ["shop", "staging"].map { namespace in
+      let head = "apiVersion: networking.istio.io/v1, metadata: {name: door, namespace: \(namespace)}"
+      return """
+        {kind: Gateway, \(head), spec: {selector: {istio: ingressgateway},
+          servers: [{port: {number: 80, name: http, protocol: HTTP}, hosts: [\(namespace).test]}]}}
+        ---
+        {kind: VirtualService, \(head), spec: {hosts: [\(namespace).test], gateways: [door], http: [{directResponse: {status: 200}}]}}
+        ---
+
+        """
+    }
+    let listener = try compile(text.joined()).gateways[0]
+    let passed: [String] = listener.table.ports[0].virtualHosts.enumerated().map { index, host in
+      "\(host.name) \(listener.gateways(ofGuardian: listener.guardian(ofRoute: 0, inHost: index)).joined())"
+    }
+    #expect(Set(passed) == ["shop.test:80 shop/door", "staging.test:80 staging/door"])
+    #expect(listener.gateways(ofGuardian: nil) == [])
   }
 
   @Test func `a selector for the Pods of a Gateway means that Gateway`() throws {

@@ -151,13 +151,16 @@ import Testing
     let remote = try Self.record(inner, node: "n2")
     compiler.put(remote)
     #expect(served() == ["80 default/external"])
-    let host = "internal-istio.default.svc.cluster.local"
-    let awaited = compiler.compile(revision: 1, registryVersion: 1).snapshot.hostsAwaitingAddress
-    compiler.use(allocated: Dictionary(uniqueKeysWithValues: awaited.enumerated().map { ($1, "240.240.0.\($0 + 1)") }))
+    compiler.dedicatedGateways = [Self.key("internal")]
     compiler.removeWorkload(remote.key)
     #expect(served() == ["80 default/external"])
-    #expect(compiler.compile(revision: 1, registryVersion: 1).snapshot.names.absentGatewayHosts == [host])
-    compiler.use(allocated: [:], freed: [host])
+    compiler.use(teams: ["other"])
+    #expect(served() == ["80 default/external"], "also after the compiler has begun anew")
+    let place = ClosedGateway.Place(GatewaySite(try Self.record(.nodeDefault), hosts: []), node: "n1", isLive: true)
+    let closed = ClosedGateway.all(
+      among: Fixture.stored(text), at: [place], dedications: [Self.key("internal"): ["n2"]], ReferenceRules.Settings())
+    #expect(closed.map(\.object) == [Self.key("internal")] && closed.allSatisfy { $0.reason.contains("on n2") })
+    compiler.dedicatedGateways = []
     #expect(served() == ["80 default/external,default/internal"])
   }
 
@@ -171,7 +174,7 @@ import Testing
     compiler.removeWorkload(application.key)
     let snapshot = compiler.compile(revision: 1, registryVersion: 1).snapshot
     #expect(Self.places(snapshot) == ["80 default/web"])
-    #expect(!snapshot.names.unclaimed.isEmpty && snapshot.names.absentGatewayHosts.isEmpty)
+    #expect(!snapshot.names.unclaimed.isEmpty)
   }
 
   @Test(arguments: ["{type: Hostname, value: edge.istio-system.svc.cluster.local}", "{value: 127.0.0.8}, {value: 127.0.0.9}"])

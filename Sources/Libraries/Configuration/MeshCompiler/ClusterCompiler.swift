@@ -31,6 +31,11 @@ final class ClusterCompiler: Sendable {
       members: input.members, addresses: input.addresses, trustDomain: settings.trustDomain)
     var members =
       port.map { endpoints.endpoints(of: entry, port: $0) } ?? endpoints.endpoints(of: entry, undeclaredPort: input.key.port)
+    members.removeAll { member in
+      // A loopback address means another host on each node, so an endpoint may name the one node that calls it.
+      member.endpoint.place.workload == nil
+        && member.labels[Exposure.nodeLabel].map { $0 != settings.snapshot.localNode.string } == true
+    }
     var clientLabels: [String: String] = input.client.labels
     let spansSites: Bool = members.contains { $0.site != nil }
     let subsetNamesSite: Bool = subset?.labels[RemoteSite.label] != nil

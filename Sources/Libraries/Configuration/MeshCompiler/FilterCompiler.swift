@@ -5,7 +5,7 @@ import SnapshotModel
 /// The plug-ins, scripts and external processors of each workload, in the order in which requests pass them.
 struct FilterCompiler: Sendable {
   private struct Entry {
-    var namespace: String
+    var key: ObjectKey
     var target: PolicyTarget
     var binding: FilterBinding
     /// True to apply only to gateways, false to apply only to other workloads, and nil for both.
@@ -15,7 +15,7 @@ struct FilterCompiler: Sendable {
     var priority: Int
 
     var order: (UInt8, Group, Int) { (binding.phase.rawValue, group, priority) }
-    var selector: Selector { Selector(namespace: namespace, target: target, isForGateways: isForGateways) }
+    var selector: Selector { Selector(namespace: key.namespace, target: target, isForGateways: isForGateways) }
   }
 
   private struct Selector: Hashable {
@@ -29,7 +29,7 @@ struct FilterCompiler: Sendable {
 
   private var entries: [Entry] = []
   /// Clusters that EnvoyFilters add.
-  private var aliases: [(namespace: String, target: PolicyTarget, cluster: AddedCluster)] = []
+  private var aliases: [(key: ObjectKey, target: PolicyTarget, cluster: AddedCluster)] = []
   private var environments = ProxyEnvironments()
   private var selection = PolicySelection(rootNamespace: "")
   /// The modules of the whole mesh. Every node preloads them before a workload needs them.
@@ -76,12 +76,12 @@ struct FilterCompiler: Sendable {
     let group: Group = binding.phase == .admitted && written.phase != .stats ? .unspecified : .named
     // Entries are sorted in ascending order, but a higher priority runs earlier, and a filter without one runs last.
     let rank: Int = written.priority.map { -$0 } ?? .max
-    entries.append(Entry(namespace: namespace, target: written.target, binding: binding, group: group, priority: rank))
+    entries.append(Entry(key: stored.key, target: written.target, binding: binding, group: group, priority: rank))
   }
 
   /// Loads an EnvoyFilter patch's code for the workloads that may need it. `WorkloadPatches` decides where it runs.
   private mutating func add(_ entry: PatchIndex.Entry) {
-    if let cluster = entry.patch.effects[AddedCluster.self] { aliases.append((entry.namespace, entry.target, cluster)) }
+    if let cluster = entry.patch.effects[AddedCluster.self] { aliases.append((entry.key, entry.target, cluster)) }
     let match = entry.patch.applyTo == .extensionConfig ? PatchMatch() : entry.patch.match
     let side: FilterBinding.Side? =
       switch match.context {
@@ -100,7 +100,7 @@ struct FilterCompiler: Sendable {
       binding.isOfPatch = true
       entries.append(
         Entry(
-          namespace: entry.namespace, target: entry.target, binding: binding,
+          key: entry.key, target: entry.target, binding: binding,
           isForGateways: match.context == .any ? nil : match.context == .gateway, proxy: entry.patch.proxy, group: .patch,
           priority: 0))
     }
@@ -138,7 +138,8 @@ struct FilterCompiler: Sendable {
 
   private func binding(of entry: Entry, for record: WorkloadRecord, _ reach: WorkloadReach) -> FilterBinding? {
     if let isForGateways = entry.isForGateways, isForGateways != record.isGateway { return nil }
-    guard entry.proxy?.holds(for: record) != false, let traffic = reach.traffic(of: entry.target, of: entry.namespace)
+    guard entry.proxy?.holds(for: record) != false,
+      let traffic = reach.traffic(of: entry.target, of: entry.key, actsOnConnections: entry.binding.filter.isNetwork)
     else { return nil }
     var binding = entry.binding
     (binding.gateways, binding.exemptServices) = traffic
@@ -163,13 +164,17 @@ struct FilterCompiler: Sendable {
     // Add the names of the clusters that EnvoyFilters define. The filters of all namespaces share this table, so a name that
     // the root namespace has defined for this workload cannot be redefined by another namespace.
     var namesOfRoot: Set<String> = []
-    for (namespace, target, alias) in aliases
-    where namespace == scope.namespace || namespace == selection.rootNamespace
-      || selection.selects(target, of: namespace, record)
-    {
-      let isOfRoot = namespace == selection.rootNamespace
+    for (key, target, alias) in aliases {
+      let isOfRoot = key.namespace == selection.rootNamespace
+      // A guest may add a name, but not take one that other namespaces' filters use.
+      let isNewOfGuest: Bool =
+        clusters[alias.name] == nil && selection.isShared(record)
+        && selection.isGuest(target, of: key.namespace, at: record.labels)
+      guard isOfRoot || key.namespace == scope.namespace || selection.selects(target, of: key, record) || isNewOfGuest else {
+        continue
+      }
       if !isOfRoot, namesOfRoot.contains(alias.name) { continue }
-      if isOfRoot, selection.selects(target, of: namespace, record) { namesOfRoot.insert(alias.name) }
+      if isOfRoot, selection.selects(target, of: key, record) { namesOfRoot.insert(alias.name) }
       clusters[alias.name] = clusters["outbound|\(alias.service.port)||\(alias.service.host)"]
     }
     return clusters

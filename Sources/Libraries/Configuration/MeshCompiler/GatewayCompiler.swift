@@ -180,9 +180,11 @@ struct GatewayCompiler {
     let place = RouteCompiler.Place(client: client, gateways: Set(listener.gateways), port: written)
     // The scope is the table's cache key, so it spells out everything about the servers on which the routes depend.
     let names = listener.kind == .http ? "" : listener.servers.map(\.server.portName).joined(separator: ",")
-    let division = isDivided ? all.map { " \($0.gateway) \($0.server.hosts)" }.joined() : ""
+    let owners: RouteOwners? =
+      GatewayListener.spanNamespaces(listener.gateways) ? RouteOwners(listener.gateways, serversByGateway) : nil
+    let division = isDivided || owners != nil ? all.map { " \($0.gateway) \($0.server.hosts)" }.joined() : ""
     let scope = "\(opened.name) \(written) \(listener.gateways.joined(separator: ",")) \(names)\(division)"
-    let site = TableSite(port: port, scope: scope, place: place, divided: isDivided ? servers : nil)
+    let site = TableSite(port: port, scope: scope, place: place, divided: isDivided ? servers : nil, owners: owners)
     let callers = "the gateway \(workload.name)"
     if let delta {
       // A host that only routes to an invalidated destination is revised too, with no edited rules.
@@ -203,6 +205,33 @@ struct GatewayCompiler {
     let place: RouteCompiler.Place
     /// The port's servers if they exclude some hosts from a team's wildcard, and otherwise nil.
     let divided: [ServerHosts]?
+    /// Nil if the port's Gateways all belong to one namespace.
+    let owners: RouteOwners?
+  }
+
+  /// The Gateways of a port that several namespaces share.
+  private struct RouteOwners {
+    let servers: [String: [ServerHosts]]
+    /// The position of each namespace's first Gateway.
+    let positions: [String: Int32]
+
+    init(_ gateways: [String], _ servers: [String: [ServerHosts]]) {
+      self.servers = servers
+      positions = Dictionary(gateways.enumerated().map { (GatewayListener.namespace(of: $1), Int32($0)) }) { first, _ in first }
+    }
+  }
+
+  /// Finds the `Route.istioGateway` of a VirtualService's routes for a host. Of the Gateways through which it routes the host,
+  /// the one that names the host most exactly publishes them, then one of its own namespace, and then the oldest.
+  private func owner(of entry: VirtualServiceIndex.Entry, at host: String, among owners: RouteOwners) -> Int32 {
+    let servers: [ServerHosts] = entry.gateways.flatMap { owners.servers[$0] ?? [] }
+    let ranks: [(Int, Int, Int32)] = servers.filter { hosts(of: entry, on: [$0]).contains(host) }.map { server in
+      let namespace: String = GatewayListener.namespace(of: server.gateway)
+      let covering: [String] = server.hosts.map(\.host).filter { HostName.covers($0, host) }
+      let exactness: Int = covering.map { $0.count { $0 != "*" } }.max() ?? 0
+      return (-exactness, namespace == entry.key.namespace ? 0 : 1, owners.positions[namespace] ?? 0)
+    }
+    return ranks.min { $0 < $1 }?.2 ?? 0
   }
 
   private func virtualHost(
@@ -211,11 +240,16 @@ struct GatewayCompiler {
   ) -> CachedVirtualHost {
     let place = site.place
     let routing = site.divided.map { servers in entries.filter { hosts(of: $0, on: servers).contains(host) } } ?? entries
+    let owners: [Int32]? = site.owners.map { owners in routing.map { owner(of: $0, at: host, among: owners) } }
     return cache.virtualHost(
       host, port: site.port, domains: [host], scope: site.scope, rules: entries, client: client, pool: &pool,
       queries: { routing.flatMap { compiler.queries($0.http, at: place) } },
       compile: { [compiler] answers in
-        Self.merged(routing.map { compiler.routes($0.http, at: place) { answers[$0] } })
+        var objects: [[Route]] = routing.map { compiler.routes($0.http, at: place) { answers[$0] } }
+        for (index, owner) in (owners ?? []).enumerated() {
+          for position in objects[index].indices { objects[index][position].istioGateway = owner }
+        }
+        return Self.merged(objects)
       })
   }
 

@@ -18,8 +18,10 @@ public struct MeshSettings: Sendable, Hashable {
   public var localLocality: Locality
   /// The node's own ports, which gateways must not open. Nil if unknown.
   public var nodePorts: NodePorts?
-  /// Whether only the root namespace and the gateway's own namespace may select the node's gateway in policies.
+  /// Whether other namespaces are barred from weakening the root namespace's policies and filters.
   public var isolatesTenants = false
+  /// The objects that guard every host name of the default gateway, whatever their namespace, because they did before an upgrade.
+  public var guardsOfAllHosts: Set<ObjectKey> = []
   /// The namespaces delegated to teams, whose objects' effects are restricted by `TeamScope`.
   public var teams: Set<String> = []
   public var outboundPolicy = OutboundPolicy.allowAny

@@ -10,12 +10,6 @@ struct NameCompiler {
   /// Hosts that have got or lost a virtual address.
   var changedHosts: Set<String> = []
 
-  mutating func mark(_ host: String, asOfGateway isOfGateway: Bool) {
-    // Write only on a change, because snapshots share the set and a write would copy it.
-    guard isOfGateway != names.gatewayHosts.contains(host) else { return }
-    if isOfGateway { names.gatewayHosts.insert(host) } else { names.gatewayHosts.remove(host) }
-  }
-
   /// Updates the DNS data and port records of the changed services, and notes the changed hosts that have an address but no
   /// definition.
   mutating func update(

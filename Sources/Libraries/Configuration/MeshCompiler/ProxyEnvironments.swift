@@ -35,7 +35,7 @@ struct ProxyEnvironments: Sendable {
     for (namespace, hasSelector) in levels {
       let oldest = configs.first {
         $0.namespace == namespace && ($0.config.target.matchLabels?.isEmpty == false) == hasSelector
-          && selection.selects($0.config.target, of: namespace, record)
+          && selection.applies($0.config.target, of: namespace, to: record.labels, in: record.namespace)
       }
       variables.merge(oldest?.config.environmentVariables ?? [:]) { $1 }
     }

@@ -45,6 +45,12 @@ extension SnapshotCompiler {
     adoptConfiguration()
   }
 
+  public mutating func use(guardsOfAllHosts: Set<ObjectKey>) {
+    guard base.guardsOfAllHosts != guardsOfAllHosts else { return }
+    base.guardsOfAllHosts = guardsOfAllHosts
+    adoptConfiguration()
+  }
+
   private mutating func take(_ object: StoredObject) {
     guard objects.put(object) else { return }
     markChanged(object.key)
@@ -101,6 +107,7 @@ extension SnapshotCompiler {
     if base.applying(configuration) == settings { return }
     var fresh = SnapshotCompiler(base, under: configuration, id: id)
     fresh.objects = objects
+    fresh.dedicatedGateways = dedicatedGateways
     fresh.logins.stored = logins.stored
     fresh.madeOfIngresses = madeOfIngresses
     fresh.ingressesAreStale = !madeOfIngresses.isEmpty || objects.kinds.contains(.ingress)

@@ -21,7 +21,6 @@ extension SnapshotCompiler {
         entry = DefaultGatewayService.entry(&objects, pool.workloads, settings)
       }
       definitions.imply(name, as: entry)
-      dns.mark("\(name.name).\(name.namespace).svc.\(settings.domain)", asOfGateway: servedGateway != nil)
     }
     changedServiceNames = []
   }
@@ -145,20 +144,16 @@ extension SnapshotCompiler {
     }
   }
 
-  /// Finds the Gateways that have gateway workloads of their own, on any node, running or down. Returns whether they have changed.
+  /// Finds the Gateways that have gateways of their own, on any node, running or down. Returns whether they have changed.
   mutating func updateOwningGateways() -> Bool {
     var found: Set<ObjectKey> = []
     for (key, placement) in gatewayAPI?.placements ?? [:] {
-      // The gateway's workloads are down: nothing defines their host now, but the address table still has it, with a gateway's mark.
-      let isRemembered = placement.ownHosts(domain: settings.domain).contains {
-        definitions.allocated[$0] != nil && definitions.allocated[MeshNames.gatewayMark + $0] != nil
-          && !pool.catalog.isDefined($0)
-      }
+      // A gateway counts from its start, which is before the Raft log has its dedication.
       let labelled = pool.workloads.indices(in: key.namespace, selector: [GatewayLabels.gatewayName: key.name])
       let isRunning = labelled.contains {
         placement.owns(namespace: key.namespace, labels: pool.workloads.entries[$0].record.labels)
       }
-      if isRunning || isRemembered { found.insert(key) }
+      if isRunning || dedicatedGateways.contains(key) { found.insert(key) }
     }
     defer { owningGateways = found }
     return found != owningGateways

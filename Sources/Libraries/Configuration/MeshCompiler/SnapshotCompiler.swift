@@ -66,6 +66,8 @@ public struct SnapshotCompiler: Sendable {
   /// nil while there is no object of the Gateway API.
   var gatewayAPI: GatewayAPI.Topology?
   var gatewayObjects: [StoredObject] = []
+  /// The Gateways that the Raft log dedicates to gateways of their own.
+  public var dedicatedGateways: Set<ObjectKey> = []
   var owningGateways: Set<ObjectKey> = []
   /// The upstream clusters. The pool is also the sole owner of the workloads, so that updates avoid copy-on-write.
   var pool: ClusterPool

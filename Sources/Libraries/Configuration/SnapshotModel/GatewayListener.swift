@@ -26,7 +26,9 @@ public struct GatewayListener: Sendable {
   /// 0 for a Unix socket.
   public var port: UInt16
   /// Gateways merged here, `namespace/name`: those of the Gateway API and then Istio's, each oldest first.
-  public var gateways: [String]
+  public var gateways: [String] { didSet { spansNamespaces = Self.spanNamespaces(gateways) } }
+  /// Whether `gateways` belong to several namespaces, so that only a request's route tells whose it is.
+  public private(set) var spansNamespaces: Bool
   /// The classes of the Gateway API Gateways in `gateways`, in the same order. Istio Gateways have none.
   public var classes: [String] = []
   /// For each Gateway API Gateway, the labels by which policies select it.
@@ -67,12 +69,14 @@ public struct GatewayListener: Sendable {
   public var translatesGRPCWeb = false
   /// The access policies that apply to all routes, whichever Gateway they belong to.
   public var access = AccessPolicies()
-  /// The access policies for each entry of `gateways`. Empty unless the Gateways' policies differ.
+  /// The access policies for each entry of `gateways`. Empty unless the Gateways' policies differ. Istio's Gateways have no
+  /// entries if all of them have `access`.
   public var accessByGateway: [AccessPolicies] = []
 
   public init(port: UInt16, gateways: [String], localWorkload: Int, table: RouteTable, httpsRedirectHosts: [String] = []) {
     self.port = port
     self.gateways = gateways
+    spansNamespaces = Self.spanNamespaces(gateways)
     self.localWorkload = localWorkload
     self.table = table
     self.httpsRedirectHosts = httpsRedirectHosts
@@ -84,6 +88,36 @@ extension GatewayListener {
   /// The host names and wildcards that this listener serves.
   public var hostNames: [String] { role.isTLS ? serverNames.map(\.text) : plainHosts }
   public var hasIstioGateways: Bool { gateways.count > classes.count }
+
+  /// The namespace to which an entry of `gateways` belongs. An Ingress has its Gateway in the root namespace, under the name
+  /// `NAMESPACE_INGRESS`.
+  public static func namespace(of gateway: String) -> String {
+    let parts: [Substring] = gateway.split { $0 == "/" || $0 == "_" }
+    return String(parts.count == 3 ? parts[1] : parts.first ?? "")
+  }
+
+  package static func spanNamespaces(_ gateways: [String]) -> Bool {
+    guard gateways.count > 1 else { return false }
+    let first: String = namespace(of: gateways[0])
+    return gateways.contains { namespace(of: $0) != first }
+  }
+
+  /// The Gateway whose policies and filters guard a route, as an index into `gateways`. Nil if the listener does not tell the
+  /// route's Gateway from others.
+  public func guardian(ofRoute route: Int, inHost host: Int) -> Int? {
+    if owners.indices.contains(host) { return owners[host].indices.contains(route) ? owners[host][route] : nil }
+    guard spansNamespaces, hasIstioGateways else { return nil }
+    return classes.count + Int(table.ports[0].virtualHosts[host].compiled.routes[route].istioGateway)
+  }
+
+  public func access(ofGuardian guardian: Int?) -> AccessPolicies {
+    guardian.flatMap { accessByGateway.indices.contains($0) ? accessByGateway[$0] : nil } ?? access
+  }
+
+  /// The Gateways whose filters a request passes. One without a route belongs to no namespace, and so passes no filter of one.
+  public func gateways(ofGuardian guardian: Int?) -> [String] {
+    guardian == nil && spansNamespaces ? [] : gateways(ofOwner: guardian)
+  }
 
   /// The Gateways that a route belongs to, given its entry in `owners`.
   ///

@@ -6,8 +6,6 @@ public struct MeshNames: Sendable {
   public var services: [String: NamedService] = [:]
   /// The allocated virtual address of each host that no service defines: a removed service, an instance or a port record.
   public var unclaimed: [String: String] = [:]
-  /// The hosts of the services that are backed by a Gateway's dedicated gateway workloads.
-  public var gatewayHosts: Set<String> = []
   /// For services without a Service object, the encoded `PortRecord` name, by host.
   public var portRecords: [String: String] = [:]
   /// The DNS view of each client workload, keyed by its index in `MeshSnapshot.tcp`.
@@ -30,13 +28,6 @@ public struct MeshNames: Sendable {
 
   /// `ServiceInstance.addressHost` of all instances.
   public var instanceHosts: [String] { services.values.flatMap { $0.instances?.value.all.compactMap(\.addressHost) ?? [] } }
-
-  /// The prefix of address table entries that remember that a host was in `gatewayHosts`. They are stored there because only that
-  /// table outlives a workload. Their addresses are unused.
-  public static let gatewayMark = "_gateway."
-
-  /// The hosts in `unclaimed` that once belonged to a Gateway's dedicated gateway workloads.
-  public var absentGatewayHosts: Set<String> { Set(unclaimed.keys.filter { unclaimed[Self.gatewayMark + $0] != nil }) }
 
   /// Splits a host of the form `NAME.NAMESPACE.svc.DOMAIN`; nil for any other host, such as that of an instance.
   public static func service(ofHost host: String, domain: String) -> (name: String, namespace: String)? {

@@ -19,6 +19,9 @@ public struct Route: Sendable {
   public var session: SessionPersistence?
   /// The external authorizers that must allow a request first, in this order.
   public var authorizers: [RouteAuthorizer] = []
+  /// At a port that Istio Gateways of several namespaces share: the position among them of the first Gateway of the namespace
+  /// that publishes this route.
+  public var istioGateway: Int32 = 0
 
   public init(
     name: String, origin: RouteOrigin?, matches: [RouteMatch], action: RouteAction, timeout: Duration? = nil,

@@ -143,7 +143,7 @@ extension GatewayListener {
   /// Who may send a request by this listener.
   public func access(for request: some RequestView, isHTTPS: Bool) -> AccessPolicies {
     if accessByGateway.isEmpty { return access }
-    return Router.gateway(of: request, at: self, isHTTPS: isHTTPS).map { accessByGateway[$0] } ?? access
+    return access(ofGuardian: Router.gateway(of: request, at: self, isHTTPS: isHTTPS))
   }
 }
 

@@ -84,7 +84,7 @@ public enum AdminAPI {
     "POST", "/v1/gateways/probe", .administer)
   public static let previewGateways: Route<GatewayPreviewRequest, GatewayPreviewAnswer> = Route(
     "POST", "/v1/gateways/preview", .administer)
-  public static let removeGateway = Route<NameRequest, Reply>("POST", "/v1/gateways/remove", .administer)
+  public static let removeGateway = Route<RemoveGatewayRequest, Reply>("POST", "/v1/gateways/remove", .administer)
 
   // MARK: Membership
 

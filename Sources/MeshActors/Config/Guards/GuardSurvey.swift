@@ -18,6 +18,7 @@ public struct GuardSurvey: Sendable {
     settings.isolatesTenants = view.control.settings.isolatesTenants ?? mesh.isolatesTenants
     settings.trustDomain = WorkloadDomains(in: view.control, nodeDomain: mesh.trustDomain).current
     settings.teams = view.control.rights.teamNames
+    settings.guardsOfAllHosts = MigratedGuards(in: view.control).candidates
     self.settings = settings.importing(from: sites)
     objects = known.all(in: view.control)
   }
@@ -30,7 +31,7 @@ public struct GuardSurvey: Sendable {
       ClosedGateway.Place(
         GatewaySite($0, hosts: $0.nodeAddresses), node: $0.node.string, isLive: view.member($0.node)?.state.isLive == true)
     }
-    return ClosedGateway.all(among: objects, at: places, settings)
+    return ClosedGateway.all(among: objects, at: places, dedications: GatewayDedications(in: view.control).nodes, settings)
   }
 
   public var liftObstacles: LiftObstacles { LiftObstacles(objects, settings: settings) }

@@ -20,10 +20,13 @@ package final class Confinement: SnapshotInput {
 
   package var feed: ConfinedFeed { stored.withLock { $0 } }
 
+  package var migratedGuards: MigratedGuards { migration.withLock { $0.guards } }
+
   package func prepare(_ round: inout SnapshotRound, _ compiler: inout SnapshotCompiler) {
     let control = round.control
     let migrated: Set<HostPermission> = migration.withLock { $0.permissions(in: control) }
     round.objects = stored.withLock { $0.confine(round.objects, migrated: migrated, teams: control.rights.teamNames) }
+    compiler.use(guardsOfAllHosts: migratedGuards.candidates)
     round.findings += feed.findings
     HostRoots.inForce = feed.rules.roots
   }

@@ -7,12 +7,11 @@ import SnapshotModel
 ///
 /// A node has to serve those objects before it can write anything, and nodes of 0.6.0 may accept more of them at any time. So the
 /// permissions are the stored ones, and those that the objects after a *mark* need. Each change that this version validates
-/// stores the result and moves the mark in its own entry, so that its objects gain nothing.
+/// stores the result and moves the mark in its own entry, so that its objects gain nothing. The same holds for `MigratedGuards`,
+/// which a hardened cluster has too.
 package enum MigratedPermissions {
-  private static let kind: MeshRecords.Kind = .served("MigratedPermissions")
-  private static let listKey: RecordKey = kind.key(name: "list")
-  /// Only the version of this record counts.
-  private static let markKey: RecordKey = kind.key(name: "mark")
+  private static let listKey: RecordKey = MigratedGuards.kind.key(name: "list")
+  private static let markKey: RecordKey = MigratedGuards.markKey
 
   package static func all(in control: ControlState) -> Set<HostPermission> {
     guard !control.rights.isHardened else { return [] }
@@ -22,17 +21,24 @@ package enum MigratedPermissions {
   }
 
   /// Adds the records that belong into the entry of a change of objects.
-  static func storing(on control: ControlState, with others: AuxiliaryChange?) -> AuxiliaryChange? {
-    guard !control.rights.isHardened else { return others }
+  static func storing(on control: ControlState, gateways: @autoclosure () -> [WorkloadRecord], with others: AuxiliaryChange?)
+    -> AuxiliaryChange
+  {
+    let guards = MigratedGuards(in: control)
     var records: AuxiliaryChange = others ?? AuxiliaryChange()
-    records.puts += puts(of: all(in: control), on: control)
+    records.puts += puts(of: all(in: control), on: control) + guards.puts(storing: guards.kept(at: gateways()))
     return records
   }
 
-  /// The change that takes a permission back. It is refused if the state has changed meanwhile.
-  package static func revoking(_ permission: HostPermission, in control: ControlState, author: String) -> ConfigChange {
+  /// The change that takes back the permission with this ID. It is refused if the state has changed meanwhile.
+  package static func revoking(_ id: String, in control: ControlState, gateways: [WorkloadRecord], author: String)
+    -> ConfigChange
+  {
+    let guards = MigratedGuards(in: control)
     var records = AuxiliaryChange()
-    records.puts = puts(of: all(in: control).subtracting([permission]), on: control)
+    records.puts =
+      puts(of: all(in: control).filter { $0.id != id }, on: control)
+      + guards.puts(storing: guards.kept(at: gateways).filter { MigratedGuards.id(of: $0) != id })
     records.preconditions = [markKey: control.version(of: markKey)]
     var change = ConfigChange(.apply([], isStrict: false), author: author, expectedRevision: control.revision.number)
     change.auxiliary = records
@@ -80,11 +86,14 @@ package enum MigratedPermissions {
   struct Cache: Sendable {
     private var source: (revision: LogIndex, mark: LogIndex, rights: Rights)?
     private var found: Set<HostPermission> = []
+    /// As of the last call of `permissions(in:)`.
+    private(set) var guards = MigratedGuards(in: ControlState())
 
     mutating func permissions(in control: ControlState) -> Set<HostPermission> {
       let present = (revision: control.revision, mark: control.version(of: markKey), rights: control.rights)
       if let source, source == present { return found }
       source = present
+      guards = MigratedGuards(in: control)
       found = all(in: control)
       return found
     }

@@ -51,6 +51,9 @@ public actor LocalGateways {
 
   public func contains(_ key: WorkloadKey) -> Bool { all.contains { $0.key == key.description } }
 
+  /// - Parameter key: `namespace/name`.
+  public func definition(of key: String) -> GatewayDefinition? { defined.first { $0.key == key } }
+
   /// The identities of the gateways. The version grows with every change.
   public var needs: (version: UInt64, accounts: [AccountKey: WorkloadKey]) {
     var accounts: [AccountKey: WorkloadKey] = [:]
@@ -220,7 +223,7 @@ extension ClusterView {
   }
 
   /// The gateways that can serve, for the status of the Gateway API's objects.
-  public func fleet(seenFrom local: NodeName, _ snapshot: MeshSnapshot?, _ gatewayVIPs: GatewayVIPs) -> GatewayAPI.Fleet {
+  public func fleet(seenFrom local: NodeName, _ gatewayVIPs: GatewayVIPs) -> GatewayAPI.Fleet {
     let byNode = Dictionary(grouping: gateways, by: \.node)
     func rank(_ node: NodeName) -> Int {
       if node == local { return 0 }
@@ -229,7 +232,7 @@ extension ClusterView {
     let nodes = byNode.sorted { (rank($0.key), $0.key.string) < (rank($1.key), $1.key.string) }
     var fleet = GatewayAPI.Fleet(
       nodes: nodes.map { $0.value.map { GatewaySite($0, hosts: $0.nodeAddresses) } },
-      absentHosts: snapshot?.names.absentGatewayHosts ?? [])
+      dedicated: GatewayDedications(in: control).gateways)
     fleet.holdings = gatewayVIPs.holdings(in: self)
     return fleet
   }

@@ -26,6 +26,7 @@ extension SnapshotPublisher {
     var settings = layout.settings
     settings.teams = view.control.rights.teamNames
     settings.isolatesTenants = view.control.settings.isolatesTenants ?? settings.isolatesTenants
+    settings.guardsOfAllHosts = MigratedGuards(in: view.control).candidates
     return GatewayDryRun(settings, gateways: view.gateways, applications: applications)
   }
 

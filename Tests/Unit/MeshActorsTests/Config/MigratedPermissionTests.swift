@@ -28,7 +28,7 @@ import Testing
     /// Writes an object as 0.6.0 does, or as this version does.
     @discardableResult mutating func write(_ use: Case, in namespace: String = "shop", isOld: Bool) throws -> MeshObject {
       let object = try #require(ChangeSet([ConfigSource(name: "a.yaml", text: use.text(in: namespace))]).objects.first)
-      let records: AuxiliaryChange? = isOld ? nil : MigratedPermissions.storing(on: state, with: nil)
+      let records: AuxiliaryChange? = isOld ? nil : MigratedPermissions.storing(on: state, gateways: [], with: nil)
       try commit(puts: [ObjectPut(key: RecordKey(object.key), bytes: object.canonical)], records)
       return object
     }
@@ -68,7 +68,7 @@ import Testing
     #expect(log.permissions == [Self.file])
     try log.write(Self.named, in: "mail", isOld: true)
     #expect(log.permissions == [Self.file, Self.local("mail")])
-    try log.commit(deletes: [RecordKey(module.key)], MigratedPermissions.storing(on: log.state, with: nil))
+    try log.commit(deletes: [RecordKey(module.key)], MigratedPermissions.storing(on: log.state, gateways: [], with: nil))
     #expect(log.permissions == [Self.file, Self.local("mail")])
   }
 
@@ -80,7 +80,7 @@ import Testing
     var left: Set<HostPermission> = [Self.file, Self.local("shop")]
     for permission in [Self.file, Self.local("shop")] {
       #expect(cache.permissions(in: log.state) == left)
-      try log.commit(MigratedPermissions.revoking(permission, in: log.state, author: "").auxiliary)
+      try log.commit(MigratedPermissions.revoking(permission.id, in: log.state, gateways: [], author: "").auxiliary)
       left.remove(permission)
     }
     try log.write(Self.named, in: "bank", isOld: false)
@@ -110,7 +110,28 @@ import Testing
     try hardened.apply(.changeRights(.harden(true)))
     try hardened.write(Self.module, isOld: true)
     #expect(ofTeam.permissions == [] && hardened.permissions == [])
-    #expect(MigratedPermissions.storing(on: hardened.state, with: nil) == nil)
+    try hardened.write(Self.named, isOld: false)
+    #expect(hardened.permissions == [])
+  }
+
+  @Test(arguments: [false, true])
+  func `a stored filter of the default gateway guards all hosts until that is revoked, and a later one does not`(
+    isHardened: Bool
+  ) throws {
+    func plugin(_ labels: String) -> Case {
+      Case("WasmPlugin", "spec: {selector: {matchLabels: {\(labels)}}, url: 'https://a.example/m.wasm'}", "")
+    }
+    var log = Log()
+    if isHardened { try log.apply(.changeRights(.harden(true))) }
+    let kept: ObjectKey = try log.write(plugin("istio: ingressgateway"), isOld: true).key
+    try log.write(plugin("istio: ingressgateway"), in: "istio-system", isOld: true)
+    try log.write(plugin("app: web"), in: "bank", isOld: true)
+    #expect(MigratedGuards(in: log.state).candidates.contains(kept) && MigratedGuards(in: log.state).kept(at: []) == [kept])
+    try log.write(plugin("istio: ingressgateway"), in: "later", isOld: false)
+    try log.write(plugin("app: istio-ingressgateway"), isOld: false)
+    #expect(MigratedGuards(in: log.state).candidates == [kept])
+    try log.commit(MigratedPermissions.revoking(MigratedGuards.id(of: kept), in: log.state, gateways: [], author: "").auxiliary)
+    #expect(MigratedGuards(in: log.state).candidates == [])
   }
 
   @Test func `a migrated path that a team may name stays within its root`() {

@@ -78,21 +78,11 @@ import Testing
       health: .healthy, isGateway: false)
   }
 
-  @Test func `the mark of a gateway stays while that runs or is remembered`() throws {
+  @Test func `the mark that the last release gave a gateway expires like any name`() throws {
     var names = AbsentNames()
-    let mark = MeshNames.gatewayMark + Self.host
-    let own = GatewayDefinition(name: "db", namespace: "default", labels: [GatewayLabels.gatewayName: "a"])
-    let gateway = WorkloadRecord(
-      node: try NodeName("n1"), name: "db", namespace: "default", service: "db", serviceAccount: "db",
-      labels: own.publishedLabels,
-      address: "127.0.0.1", meshAddress: "127.0.0.1", meshPort: 15008,
-      ports: [WorkloadRecord.Port(name: "", servicePort: 80, port: 80, protocol: .http)], locality: Locality(parsing: ""),
-      health: .healthy, isGateway: true)
-    let later = Self.lifetime
-    let running = try Self.snapshot(addresses: [Self.host, mark], workloads: [gateway])
-    #expect(names.expired(in: running, at: 0).isEmpty && names.expired(in: running, at: later).isEmpty)
-    #expect(names.expired(in: try Self.snapshot(addresses: [Self.host, mark]), at: later).isEmpty)
-    #expect(names.expired(in: try Self.snapshot(addresses: [mark]), at: later) == [mark])
+    let mark = "_gateway.\(Self.host)"
+    let snapshot = try Self.snapshot(addresses: [mark])
+    #expect(names.expired(in: snapshot, at: 0).isEmpty && names.expired(in: snapshot, at: Self.lifetime) == [mark])
   }
 
   @Test func `a host that a team's ServiceEntry has left gives up its address, unless another has that host`() throws {

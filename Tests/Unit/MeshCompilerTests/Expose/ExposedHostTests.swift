@@ -384,3 +384,56 @@ private struct Scene {
     #expect(try scene.expose(Scene.exposure(), host: "b.test").remarks == [])
   }
 }
+
+/// A loopback address means the host of the node on which `expose` ran.
+@Suite struct ExposedLoopbackTests {
+  /// - Parameter node: nil as 0.6.0 wrote it.
+  private static func loopback(on node: String?) -> Exposure {
+    var exposure = Scene.exposure("127.0.0.1")
+    exposure.kind = .address
+    exposure.node = node
+    return exposure
+  }
+
+  /// The names of the ServiceEntries whose endpoint the gateway of n1 calls.
+  private static func called(_ scene: Scene) throws -> [String] {
+    let gateway = try Fixture.workload(
+      nil, namespace: "istio-system", labels: GatewayDefinition.nodeDefault.publishedLabels, isGateway: true)
+    let objects: [StoredObject] = scene.objects.enumerated().map { StoredObject($1, created: UInt64($0 + 1)) }
+    let snapshot = MeshSnapshot.compile(
+      revision: 1, registryVersion: 1, objects: objects + GatewayObjects.missingCertificates(among: objects),
+      workloads: [gateway],
+      settings: try Fixture.settings()
+    ).snapshot
+    return snapshot.clusters.filter { !$0.endpoints.isEmpty && $0.host.hasSuffix(Exposure.entryDomain) }.map {
+      String($0.host.prefix { $0 != "." })
+    }.removingRepeats()
+  }
+
+  @Test func `only that node calls it, and another node's address of the same text is another target`() throws {
+    var scene = Scene()
+    try scene.expose(Self.loopback(on: "n2"))
+    #expect(try Self.called(scene) == [])
+    for _ in 0..<2 {
+      try scene.expose(Self.loopback(on: "n1"), host: "other.test")
+      #expect(try Self.called(scene) == ["to-127-0-0-1-n1-9080"])
+    }
+  }
+
+  @Test(arguments: [false, true])
+  func `a stored entry without a node stays until each of its host names is exposed again`(isShared: Bool) throws {
+    var scene = Scene()
+    let hosts: [String] = isShared ? [Scene.host, "other.test"] : [Scene.host]
+    for host in hosts { try scene.expose(Self.loopback(on: nil), host: host) }
+    for host in hosts {
+      #expect(try Self.called(scene) == ["to-127-0-0-1-9080"])
+      #expect(scene.objects.compactMap(Exposure.targetOnEveryHost) == ["127.0.0.1:9080"])
+      try scene.expose(Self.loopback(on: "n2"), host: host)
+    }
+    #expect(try Self.called(scene) == [] && scene.objects.compactMap(Exposure.targetOnEveryHost) == [])
+    #expect(
+      scene.objects.filter { $0.key.kind == .serviceEntry }.map(\.key.name) == [
+        isShared ? "to-127-0-0-1-n2-9080" : "to-127-0-0-1-9080"
+      ])
+  }
+}

@@ -240,10 +240,8 @@ import Testing
     #expect(reach(kind, reference, in: "default", over: [Self.gateway("door")]).isEmpty)
     #expect(reach(kind, "selector: {matchLabels: {istio: ingress}}", in: "istio-ingress").count == 1)
     let selector = "selector: {matchLabels: {istio: ingressgateway}}"
-    var isolated = Self.mesh
-    isolated.isolatesTenants = true
-    #expect(
-      reach(kind, selector, in: "istio-ingress").isEmpty && reach(kind, selector, in: "istio-ingress", isolated).count == 1)
+    #expect(reach(kind, selector, in: "default", over: [Self.gateway("door")]).isEmpty)
+    #expect(reach(kind, selector, in: "istio-ingress", over: [Self.gateway("door")]).count == 1)
   }
 
   // MARK: Exposure

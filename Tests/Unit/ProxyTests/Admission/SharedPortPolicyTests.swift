@@ -47,6 +47,55 @@ import Testing
     }
   }
 
+  /// The namespace's Gateway of either API, with a route for the path that answers by a redirect.
+  private static func site(_ namespace: String, isIstio: Bool, listening: String, routing host: String, path: String) -> String
+  {
+    func object(_ version: String, _ kind: String, _ spec: String) -> String {
+      ConfiguredMesh.object(version, kind, "door", namespace: namespace, spec)
+    }
+    guard isIstio else {
+      let hostname: String = listening == "*" ? "" : ", hostname: \(listening)"
+      return object(api, "Gateway", "gatewayClassName: istio, listeners: [{name: a, port: 8080, protocol: HTTP\(hostname)}]")
+        + object(
+          api, "HTTPRoute",
+          "parentRefs: [{name: door}], hostnames: [\(host)], rules: [{matches: [{path: {value: \(path)}}], "
+            + "filters: [{type: RequestRedirect, requestRedirect: {hostname: next.test, statusCode: 301}}]}]")
+    }
+    return object(
+      "networking.istio.io/v1", "Gateway",
+      "selector: {app: gateway}, servers: [{port: {number: 8080, name: http, protocol: HTTP}, hosts: ['\(listening)']}]")
+      + object(
+        "networking.istio.io/v1", "VirtualService",
+        "hosts: [\(host)], gateways: [door], http: [{match: [{uri: {prefix: \(path)}}], redirect: {authority: next.test}}]")
+  }
+
+  private static let guards: [String] = [
+    ConfiguredMesh.policy(
+      "office", "rules: [{from: [{source: {ipBlocks: [192.0.2.0/24]}}]}]", of: "gateway", namespace: "staging"),
+    ConfiguredMesh.object(
+      "networking.istio.io/v1alpha3", "EnvoyFilter", "closed", namespace: "staging",
+      "workloadSelector: {labels: {app: gateway}}, configPatches: [{applyTo: HTTP_ROUTE, match: {context: GATEWAY}, "
+        + "patch: {operation: INSERT_FIRST, value: {match: {prefix: /}, direct_response: {status: 403}}}}]"),
+  ]
+
+  @Test(arguments: [(true, true), (true, false), (false, true), (false, false)], guards)
+  func `what selects the gateway guards the hosts of its own namespace`(isIstio: (shop: Bool, staging: Bool), closed: String)
+    async throws
+  {
+    let text =
+      Self.site("shop", isIstio: isIstio.shop, listening: "shop.test", routing: "shop.test", path: "/a")
+      + Self.site("staging", isIstio: isIstio.staging, listening: "staging.test", routing: "staging.test", path: "/a")
+    #expect(try await Self.ask(text + closed, ["shop.test/a", "shop.test/b", "staging.test/a"]) == [301, 404, 403])
+  }
+
+  @Test(arguments: [false, true])
+  func `on a host that namespaces share it guards its own routes`(isIstio: Bool) async throws {
+    let text =
+      Self.site("shop", isIstio: isIstio, listening: "*", routing: "both.test", path: "/shop")
+      + Self.site("staging", isIstio: isIstio, listening: "*", routing: "both.test", path: "/staging")
+    #expect(try await Self.ask(text + Self.guards[0], ["both.test/shop", "both.test/staging"]) == [301, 403])
+  }
+
   @Test func `on a host of several Gateways each one's policies are for its own routes`() async throws {
     let text =
       Self.gateway("a") + Self.gateway("b") + Self.route("a", of: "a", path: "/a") + Self.route("b", of: "b", path: "/b")

@@ -13,13 +13,15 @@ struct AccessCompiler: Sendable {
     struct Workload: Equatable {
       var namespace: String
       var labels: [String: String]
-      /// Whether policies from any namespace can select this enforcement point.
+      /// Whether policies of other namespaces can be guests here.
       var isShared: Bool
     }
     /// The workload that enforces the policies, or nil for egress traffic.
     var workload: Workload?
     /// The Gateway that the call passes, if the workload is a gateway.
     var gateway: PolicySelection.PassedGateway?
+    /// The namespace of the Gateway that the call passes, of either API.
+    var owner: String?
     /// The destination services, each as the keys by which policies can target it. There are several if the call is ambiguous.
     var services: [[ObjectKey]] = []
   }
@@ -126,24 +128,39 @@ struct AccessCompiler: Sendable {
     }
   }
 
-  /// Gives a listener its policies. If its Gateways have different ones, each Gateway API Gateway keeps its own, and the
-  /// listener itself gets those of the gateway workload.
+  /// Gives a listener its policies. If its Gateways have different ones, each keeps its own, and the listener itself gets those
+  /// of the gateway workload, with the guests of a namespace that has the listener to itself.
   private mutating func apply(to listener: inout GatewayListener, of record: WorkloadRecord, _ lookups: inout [Known]) {
     var byGateway: [AccessPolicies] = []
     for gateway in listener.passedGateways { byGateway.append(access(at: selection.place(record, passing: gateway), &lookups)) }
-    if listener.hasIstioGateways { byGateway.append(access(at: selection.place(record), &lookups)) }
+    var byNamespace: [String: AccessPolicies] = [:]
+    for namespace in listener.gateways.dropFirst(listener.classes.count).map(GatewayListener.namespace) {
+      let found: AccessPolicies = byNamespace[namespace] ?? access(at: place(record, withGuestsOf: namespace), &lookups)
+      byNamespace[namespace] = found
+      byGateway.append(found)
+    }
     let isAlike = byGateway.allSatisfy { $0 == byGateway.first }
     if isAlike, let common = byGateway.first {
       listener.access = common
-    } else {
+    } else if listener.spansNamespaces {
       listener.access = access(at: selection.place(record), &lookups)
+    } else {
+      let namespace: String = GatewayListener.namespace(of: listener.gateways.first ?? "")
+      listener.access = access(at: place(record, withGuestsOf: namespace), &lookups)
     }
-    let gatewayAPICount: Int = listener.classes.count
-    listener.accessByGateway = isAlike ? [] : Array(byGateway.prefix(gatewayAPICount))
+    let hasIstioGuests: Bool = byNamespace.values.contains { [access = listener.access] in $0 != access }
+    listener.accessByGateway = isAlike ? [] : hasIstioGuests ? byGateway : Array(byGateway.prefix(listener.classes.count))
     if !isAlike { Self.markSharedHosts(of: &listener) }
     // Clients outside the mesh have no mesh certificate, so do not require mutual TLS.
     listener.access.mutualTLS = MutualTLSRequirement()
     for index in listener.accessByGateway.indices { listener.accessByGateway[index].mutualTLS = MutualTLSRequirement() }
+  }
+
+  /// Most namespaces have no policy, and share one place.
+  private func place(_ record: WorkloadRecord, withGuestsOf namespace: String) -> Place {
+    var place: Place = selection.place(record)
+    if selection.isShared(record), !policies.of([namespace]).isEmpty { place.owner = namespace }
+    return place
   }
 
   /// Marks hosts routed by Gateways with different policies, so that a path variant cannot bypass a policy.
@@ -152,6 +169,14 @@ struct AccessCompiler: Sendable {
       var host = listener.table.ports[0].virtualHosts[index]
       host.content = Lazy { [host] in HostRoutes(host.routes, isGuarded: true) }
       listener.table.ports[0].virtualHosts.replace(at: index, with: host)
+    }
+    guard listener.accessByGateway.count > listener.classes.count else { return }
+    for (index, host) in listener.table.ports[0].virtualHosts.enumerated() where index >= listener.owners.count {
+      var marked = host
+      marked.content = Lazy {
+        Set(host.routes.map(\.istioGateway)).count > 1 ? HostRoutes(host.routes, isGuarded: true) : host.compiled
+      }
+      listener.table.ports[0].virtualHosts.replace(at: index, with: marked)
     }
   }
 
@@ -193,10 +218,18 @@ struct AccessCompiler: Sendable {
   }
 
   /// Returns the access policies for calls through a gateway's listener.
-  func policies(of record: WorkloadRecord, passing gateway: PolicySelection.PassedGateway?) -> AccessPolicies {
+  func policies(of record: WorkloadRecord, passing gateway: PolicySelection.PassedGateway) -> AccessPolicies {
+    policies(atGateway: selection.place(record, passing: gateway))
+  }
+
+  func policies(of record: WorkloadRecord, withGuestsOf namespace: String) -> AccessPolicies {
+    policies(atGateway: place(record, withGuestsOf: namespace))
+  }
+
+  private func policies(atGateway place: Place) -> AccessPolicies {
     var copy = self
     var lookups: [Known] = []
-    var access = copy.access(at: selection.place(record, passing: gateway), &lookups)
+    var access = copy.access(at: place, &lookups)
     access.mutualTLS = MutualTLSRequirement()
     return access
   }
@@ -220,11 +253,15 @@ struct AccessCompiler: Sendable {
     let all = policies.of(namespaces(of: place))
     var own = all.filter { applies($0, to: place) }
     var ofServices = place.services.map { names in all.filter { concerns($0, names) } }.filter { !$0.isEmpty }
-    let guests = place.workload?.isShared == true ? policies.all.filter { isGuest($0, at: place) } : []
+    let guestNamespaces = Set([place.owner].compactMap(\.self) + selection.guardsOfAllHosts.map(\.namespace))
+    var guests = place.workload?.isShared == true ? policies.of(guestNamespaces).filter { isGuest($0, at: place) } : []
+    let isIsolated: Bool = place.owner.map(selection.isolates) ?? false
+    // The tokens of an isolated tenant's issuer would pass the gateway's own policies.
+    if isIsolated, own.contains(where: { !$0.tokens.isEmpty }) { guests.removeAll { !$0.tokens.isEmpty } }
     if !guests.isEmpty {
       // Another namespace must not widen this gateway's own ALLOW policies, so a call must pass both sets.
-      if own.contains(where: \.allowsAtChosenPlaces) {
-        ofServices.append(guests.sorted(by: SecurityPolicy.isOlder))
+      if isIsolated || own.contains(where: \.allowsAtChosenPlaces) {
+        ofServices.append(guests)
       } else {
         own = (own + guests).sorted(by: SecurityPolicy.isOlder)
       }
@@ -268,10 +305,12 @@ struct AccessCompiler: Sendable {
       policy.target, of: policy.namespace, to: workload.labels, in: workload.namespace, passing: place.gateway)
   }
 
-  /// Whether a policy of another namespace selects a node's gateway.
+  /// Whether a policy of another namespace selects a node's gateway, and guards the calls of this place.
   private func isGuest(_ policy: SecurityPolicy, at place: Place) -> Bool {
-    guard let workload = place.workload, workload.isShared, !selection.isolates(policy.namespace) else { return false }
-    return policy.target.singlesOut(workload.labels) && !applies(policy, to: place)
+    guard let workload = place.workload, workload.isShared,
+      policy.namespace == place.owner || selection.guardsOfAllHosts.contains(policy.source.stored.key)
+    else { return false }
+    return selection.isGuest(policy.target, of: policy.namespace, at: workload.labels) && !applies(policy, to: place)
   }
 
   private func concerns(_ policy: SecurityPolicy, _ names: [ObjectKey]) -> Bool {
@@ -284,6 +323,6 @@ extension PolicySelection {
     -> AccessCompiler.Place
   {
     let workload = AccessCompiler.Place.Workload(namespace: record.namespace, labels: record.labels, isShared: isShared(record))
-    return AccessCompiler.Place(workload: workload, gateway: gateway, services: services)
+    return AccessCompiler.Place(workload: workload, gateway: gateway, owner: gateway?.key.namespace, services: services)
   }
 }

@@ -1,4 +1,5 @@
 import MeshObjects
+import Primitives
 import SnapshotModel
 import Telemetry
 
@@ -33,8 +34,10 @@ public struct AccessPreview: Sendable {
       return [access.policies(of: record, as: catalog.byHost[call.service]?.first, in: catalog)]
     }
     let passed = names.compactMap { gateways[$0] }
-    return passed.isEmpty
-      ? [access.policies(of: record, passing: nil)] : passed.map { access.policies(of: record, passing: $0) }
+    if !passed.isEmpty { return passed.map { access.policies(of: record, passing: $0) } }
+    let namespaces: [String] = names.isEmpty ? [""] : names.map(GatewayListener.namespace).removingRepeats()
+    let found: [AccessPolicies] = namespaces.map { access.policies(of: record, withGuestsOf: $0) }
+    return found.allSatisfy { $0 == found[0] } ? [found[0]] : found
   }
 }
 

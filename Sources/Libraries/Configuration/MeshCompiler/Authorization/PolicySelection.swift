@@ -11,8 +11,9 @@ struct PolicySelection {
   let rootNamespace: String
   var isolatesTenants = false
   var teams: Set<String> = []
+  var guardsOfAllHosts: Set<ObjectKey> = []
 
-  /// Whether a namespace's objects are barred from affecting shared gateways and the root namespace's filters.
+  /// Whether a namespace's objects are barred from weakening the root namespace's policies and filters.
   func isolates(_ namespace: String) -> Bool { isolatesTenants || teams.contains(namespace) }
 
   /// A Gateway API Gateway that a request passes through. Policies cannot target Istio Gateways by reference.
@@ -36,23 +37,26 @@ struct PolicySelection {
     if let gateway, namespace == gateway.key.namespace || namespace == rootNamespace {
       if target.selectedGateway == gateway.key.name { return true }
       // A selector may also match the labels that the Gateway's pods would have. But if it matches the default gateway too, the
-      // policy remains a guest there (see `isShared`), so that it cannot widen that gateway's ALLOW policies.
+      // policy remains a guest there (see `isGuest`), so that it cannot widen that gateway's ALLOW policies.
       var isGuest: Bool { !isolates(namespace) && GatewayLabels.isDefault(labels) && target.selects(labels) }
       if target.singlesOut(gateway.podLabels), !isGuest { return true }
     }
     return (namespace == workloadNamespace || namespace == rootNamespace) && target.selects(labels)
   }
 
-  /// Whether policies from any namespace can select the workload. A node's default gateway replaces the per-namespace gateways of
-  /// Istio, so the policies in its Gateways' namespaces must apply to it too.
-  func isShared(_ record: WorkloadRecord) -> Bool {
-    record.isGateway && !isolatesTenants && GatewayLabels.isDefault(record.labels)
+  /// Whether the workload is a node's default gateway, which replaces the gateways that namespaces have in Istio.
+  func isShared(_ record: WorkloadRecord) -> Bool { record.isGateway && GatewayLabels.isDefault(record.labels) }
+
+  /// Whether an object selects a shared gateway with these labels as a *guest*, which guards only the traffic of its own
+  /// namespace's Gateways.
+  func isGuest(_ target: PolicyTarget, of namespace: String, at labels: [String: String]) -> Bool {
+    !teams.contains(namespace) && target.singlesOut(labels)
   }
 
-  /// Whether a policy of `namespace` applies to a workload by a selector, or to all of a namespace.
-  func selects(_ target: PolicyTarget, of namespace: String, _ record: WorkloadRecord) -> Bool {
-    if applies(target, of: namespace, to: record.labels, in: record.namespace) { return true }
-    return isShared(record) && !isolates(namespace) && target.singlesOut(record.labels)
+  /// Whether an object applies to all traffic of a workload, by a selector or as one of a whole namespace.
+  func selects(_ target: PolicyTarget, of key: ObjectKey, _ record: WorkloadRecord) -> Bool {
+    if applies(target, of: key.namespace, to: record.labels, in: record.namespace) { return true }
+    return isShared(record) && guardsOfAllHosts.contains(key) && isGuest(target, of: key.namespace, at: record.labels)
   }
 
   /// Whether a policy applies to calls to a service.
@@ -74,7 +78,9 @@ struct PolicySelection {
 
 extension PolicySelection {
   init(_ settings: MeshSettings) {
-    self.init(rootNamespace: settings.rootNamespace, isolatesTenants: settings.isolatesTenants, teams: settings.teams)
+    self.init(
+      rootNamespace: settings.rootNamespace, isolatesTenants: settings.isolatesTenants, teams: settings.teams,
+      guardsOfAllHosts: settings.isolatesTenants ? [] : settings.guardsOfAllHosts)
   }
 }
 

@@ -25,7 +25,7 @@ struct ListenerPatchCompiler {
       workloads[local].listenerPatches = (written + Self.builtinFilters(of: workloads[local]))
         .filter { $0.match.holds(in: .inbound) || $0.match.holds(in: .outbound) }
     }
-    var findings: [Finding] = []
+    var findings: [Finding] = workloads.flatMap { clusterPatchesOfGuests(at: store.entries[$0.workload].record) }
     let matched = index.entries.compactMap { entry in Self.matched(entry).map { (entry: entry, settings: $0) } }
     let builtins = workloads.map { $0.isGateway ? Self.builtinFilters(of: $0) : [] }
     var ports: [Int: [GatewayBinding: Port]] = [:]
@@ -46,6 +46,20 @@ struct ListenerPatchCompiler {
     return findings
   }
 
+  /// The routes of all namespaces share a gateway's clusters, so a guest does not change them.
+  private func clusterPatchesOfGuests(at record: WorkloadRecord) -> [Finding] {
+    let selection: PolicySelection = index.selection
+    guard selection.isShared(record) else { return [] }
+    return index.entries.filter { entry in
+      entry.patch.effects[ClusterPatch.self]?.settings.isEmpty == false
+        && !selection.selects(entry.target, of: entry.key, record)
+        && selection.isGuest(entry.target, of: entry.namespace, at: record.labels)
+    }.map {
+      $0.notEnforced(
+        "at the default gateway, whose clusters serve all namespaces", hint: "write the patch in \(selection.rootNamespace)")
+    }
+  }
+
   /// A port whose TLS servers each have their own connection manager, but share one socket.
   private struct Port {
     let gateways: [String]
@@ -61,7 +75,7 @@ struct ListenerPatchCompiler {
     return Port(
       gateways: gateways,
       patches: matched.filter { $0.entry.patch.proxy?.holds(for: record) != false }.map { entry, settings in
-        let isForAll = index.selection.selects(entry.target, of: entry.namespace, record)
+        let isForAll = index.selection.selects(entry.target, of: entry.key, record)
         return (
           entry, settings,
           isForAll ? Set(gateways) : passed.named(by: entry.target, of: entry.namespace, record, index.selection)

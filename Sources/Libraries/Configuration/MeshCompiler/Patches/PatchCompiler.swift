@@ -90,7 +90,7 @@ struct PatchCompiler {
     let root = index.selection.rootNamespace
     let selected = index.entries.compactMap { entry -> (entry: PatchIndex.Entry, scope: PatchScope)? in
       let matchesProxy: Bool = entry.patch.proxy?.holds(for: record) ?? true
-      guard matchesProxy, let traffic = reach.traffic(of: entry.target, of: entry.namespace) else { return nil }
+      guard matchesProxy, let traffic = reach.traffic(of: entry.target, of: entry.key) else { return nil }
       var scope = PatchScope(entry.patch.match)
       scope.gateways = traffic.gateways
       scope.exemptServices = traffic.exemptServices
@@ -168,11 +168,14 @@ struct WorkloadReach {
   ///
   /// - Returns: `gateways`, the Gateways whose traffic is covered, or nil if the target selects the workload as a whole; and
   ///   `exemptServices`, the workload's services whose calls are not covered, or nil if the target names none of its services.
-  func traffic(of target: PolicyTarget, of namespace: String) -> (gateways: Set<String>?, exemptServices: Set<Int>?)? {
-    let coversAllTraffic: Bool = selection.selects(target, of: namespace, record)
+  func traffic(of target: PolicyTarget, of key: ObjectKey, actsOnConnections: Bool = false)
+    -> (gateways: Set<String>?, exemptServices: Set<Int>?)?
+  {
+    let namespace: String = key.namespace
+    let coversAllTraffic: Bool = selection.selects(target, of: key, record)
     if coversAllTraffic { return (gateways: nil, exemptServices: []) }
     if target.references.isEmpty, !record.isGateway { return nil }
-    let gateways = passed.named(by: target, of: namespace, record, selection)
+    let gateways = passed.named(by: target, of: namespace, record, selection, actsOnConnections: actsOnConnections)
     let exempt = services.filter { !selection.concerns(target, of: namespace, callsTo: $0.names) }
     let coversAnyService: Bool = exempt.count < services.count
     guard coversAnyService || !gateways.isEmpty else { return nil }

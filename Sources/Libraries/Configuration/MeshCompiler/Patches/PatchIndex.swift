@@ -52,6 +52,6 @@ struct PatchIndex: Sendable {
 
   /// The patches for a workload's proxy, whatever their `match` says of its listeners, routes and clusters.
   func patches(for record: WorkloadRecord) -> [Entry] {
-    entries.filter { $0.patch.proxy?.holds(for: record) != false && selection.selects($0.target, of: $0.namespace, record) }
+    entries.filter { $0.patch.proxy?.holds(for: record) != false && selection.selects($0.target, of: $0.key, record) }
   }
 }

@@ -59,10 +59,17 @@ struct RouteInserter {
         if hasOwnerPerRoute {
           // The owners must stay in step with the routes, so these cannot be compiled lazily.
           let result = Self.insert(due, into: host, at: site, owners: listener.owners[index], among: gateways)
-          patched.content = Lazy(HostRoutes(result.routes))
+          patched.content = Lazy(HostRoutes(result.routes, isGuarded: host.compiled.isGuarded))
           listener.owners[index] = result.owners
         } else {
-          patched.content = Lazy { [site] in HostRoutes(Self.insert(due, into: host, at: site, owners: nil, among: []).routes) }
+          patched.content = Lazy { [site, spansNamespaces = listener.spansNamespaces] in
+            // A host without routes has no owner, so it takes only the routes that are for all Gateways.
+            let owners: [Int]? = spansNamespaces && !host.routes.isEmpty ? host.routes.map { Int($0.istioGateway) } : nil
+            let admitted: [Insertion] = spansNamespaces && owners == nil ? due.filter { $0.scope.gateways == nil } : due
+            var result = Self.insert(admitted, into: host, at: site, owners: owners, among: gatewaysOfHost)
+            for (position, owner) in result.owners.enumerated() { result.routes[position].istioGateway = Int32(owner) }
+            return HostRoutes(result.routes, isGuarded: host.compiled.isGuarded)
+          }
         }
         listener.table.ports[port].virtualHosts.replace(at: index, with: patched)
       }

@@ -97,11 +97,10 @@ enum AuthorizationAnalysis {
     for gateway in input.all(.kubernetesGateway) where gateway.namespace == namespace || namespace == input.rootNamespace {
       if let placement = GatewayAPI.Placement(gateway, in: input), target.singlesOut(placement.podLabels) { return true }
     }
-    return !input.isolatesTenants
-      && input.pods.contains { pod in
-        pod.namespace == input.controlNamespace && pod.name.hasPrefix("istio-ingressgateway")
-          && !GatewayLabels.isNamed(pod.labels) && target.singlesOut(pod.labels)
-      }
+    return input.pods.contains { pod in
+      pod.namespace == input.controlNamespace && pod.name.hasPrefix("istio-ingressgateway")
+        && !GatewayLabels.isNamed(pod.labels) && target.singlesOut(pod.labels)
+    }
   }
 
   /// Whether the namespace matches the pattern, which may be `*` or begin or end with `*`.

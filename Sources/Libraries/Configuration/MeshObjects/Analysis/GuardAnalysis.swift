@@ -9,6 +9,7 @@ public struct LiveGuardFacts: Codable, Sendable {
   fileprivate let sites: [GatewaySite]
   fileprivate let trustDomain: String?
   fileprivate let stoppedHosts: Set<String>
+  fileprivate let guardsOfAllHosts: Set<ObjectKey>?
   /// The ages of the stored objects, by `Kind namespace/name`. Where objects compete, the oldest wins.
   let created: [String: UInt64]
 
@@ -20,6 +21,7 @@ public struct LiveGuardFacts: Codable, Sendable {
     sites = settings.gatewaySites
     trustDomain = settings.trustDomain
     stoppedHosts = settings.stoppedHosts
+    guardsOfAllHosts = settings.guardsOfAllHosts
     self.created = Dictionary(created.map { ($0.description, $1) }, uniquingKeysWith: min)
   }
 }
@@ -55,6 +57,7 @@ enum GuardAnalysis {
       settings.registeredHosts = facts.hosts
       settings.stoppedHosts = facts.stoppedHosts
       settings.teams = facts.teams
+      settings.guardsOfAllHosts = facts.guardsOfAllHosts ?? []
       settings.gatewaySites = facts.sites
       settings.trustDomain = facts.trustDomain
     }

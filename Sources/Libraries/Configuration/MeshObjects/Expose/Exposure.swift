@@ -34,6 +34,10 @@ public struct Exposure: Sendable {
   public var service: String
   public var kind: TargetKind = .service
   public var port: UInt16
+  /// For a loopback address, the node whose host it means.
+  public var node: String?
+  /// Whether the address's ServiceEntry is named after `node`, because the same address of another host has the usual name.
+  var isNamedAfterNode: Bool = false
   /// The path prefix that is routed to the target. Nil means all paths that no other rule matches.
   public var path: String?
   public var options = HostOptions()
@@ -50,7 +54,11 @@ public struct Exposure: Sendable {
     self.issuer = issuer
   }
 
-  private var entryName: String { "to-\(Self.name(of: service.replacing(":", with: "-")))-\(port)" }
+  private var entryName: String {
+    let place: String = service.replacing(":", with: "-") + (isNamedAfterNode ? ".\(node ?? "")" : "")
+    return "to-\(Self.name(of: place))-\(port)"
+  }
+
   var backendHost: String { kind == .address ? entryName + Self.entryDomain(of: namespace) : service }
 
   /// The domain suffix of generated ServiceEntry hosts, which only gateways may call.
@@ -63,14 +71,33 @@ public struct Exposure: Sendable {
     guard kind == .address else { return nil }
     let own = YAMLNode.map([("number", .number(Int(port))), ("name", .text("http")), ("protocol", .text("HTTP"))])
     let resolution = AddressForm.isAddress(service) ? "STATIC" : "DNS"
+    var endpoint: [(String, YAMLNode)] = [("address", .text(service))]
+    if let node { endpoint.append(("labels", .map([(Self.nodeLabel, .text(node))]))) }
     return Self.document(
       .serviceEntry, place == namespace ? entryName : "\(entryName).\(namespace)", in: place,
       [
         ("hosts", .texts([backendHost])),
         ("exportTo", .texts([namespace, GatewayDefinition.defaultNamespace].removingRepeats())),
         ("ports", .list([own])), ("resolution", .text(resolution)),
-        ("endpoints", .list([.map([("address", .text(service))])])),
+        ("endpoints", .list([.map(endpoint)])),
       ])
+  }
+
+  /// The label of an endpoint that only the named node calls.
+  package static let nodeLabel: String = "mesh-node.io/node"
+
+  /// Whether an address or a name leads to another host on each node.
+  public static func meansOwnHost(_ address: String) -> Bool {
+    AddressForm.isLoopback(address) || NodePorts.isEveryAddress(address)
+      || address.lowercased().split(separator: ".").last == "localhost"
+  }
+
+  /// The `ADDRESS:PORT` of a ServiceEntry that `expose` wrote for a loopback address without naming its node, as 0.6.0 did.
+  package static func targetOnEveryHost(of object: MeshObject) -> String? {
+    guard hasWritten(object), case .serviceEntry(let entry) = object.spec, let port = entry.ports.first?.number,
+      let endpoint = entry.endpoints.first(where: { meansOwnHost($0.address) && $0.labels[nodeLabel] == nil })
+    else { return nil }
+    return AddressForm.hostPort(endpoint.address, port)
   }
 
   package static func hasWritten(_ object: MeshObject) -> Bool { object.meta.labels[label.key] == label.value }

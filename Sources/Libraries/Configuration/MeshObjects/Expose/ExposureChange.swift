@@ -12,7 +12,7 @@ public struct ExposureChange: Sendable {
   public private(set) var dropped: [ObjectKey] = []
   /// The reasons for rejecting the change. If there are any, nothing is written or deleted.
   public var refusals: [String] = []
-  public internal(set) var remarks: [String] = []
+  public var remarks: [String] = []
   /// The host names whose access the dry run must compare before and after the change.
   public private(set) var hosts: [String] = []
   /// The configuration with the changes planned so far applied.

@@ -23,9 +23,13 @@ public struct ExposurePlan: Sendable {
       change.write(Exposure.Document(key: key, tree: fresh)) { ExposureUpdate.issuer($0, like: fresh) }
     }
     let present: [ExposedHost] = ExposedHost.all(among: objects).filter { $0.namespace == exposure.namespace }
+    var exposure: Exposure = exposure
+    exposure.isNamedAfterNode = needsEntryOfItsOwn(exposure, hosts: hosts)
     addEntry(of: exposure)
     for host in hosts {
-      add(host, variants[host] ?? exposure, over: present.first { $0.host == host }, retrying: attempts[host])
+      var variant: Exposure = variants[host] ?? exposure
+      variant.isNamedAfterNode = exposure.isNamedAfterNode
+      add(host, variant, over: present.first { $0.host == host }, retrying: attempts[host])
     }
     change.dropUnusedEntries()
   }
@@ -64,8 +68,37 @@ public struct ExposurePlan: Sendable {
   /// A new ServiceEntry goes in the gateways' namespace, which needs no permission for loopback endpoints. One that is stored
   /// in the host's namespace stays there, since that namespace's DestinationRules apply to it.
   private mutating func addEntry(of exposure: Exposure) {
-    let entries = [exposure.namespace, GatewayDefinition.defaultNamespace].compactMap(exposure.entry)
-    if let entry = entries.first(where: { change.own($0.key) != nil }) ?? entries.last { change.write(entry) { $0.tree } }
+    let entries: [Exposure.Document] = Self.entries(of: exposure)
+    guard let entry = entries.first(where: { change.own($0.key) != nil }) ?? entries.last else { return }
+    change.write(entry) { stored in
+      guard let node = exposure.node else { return stored.tree }
+      return stored.tree.changing(["spec", "endpoints"]) { $0.putting(.text(node), at: ["labels", Exposure.nodeLabel]) }
+    }
+  }
+
+  private static func entries(of exposure: Exposure) -> [Exposure.Document] {
+    [exposure.namespace, GatewayDefinition.defaultNamespace].compactMap(exposure.entry)
+  }
+
+  /// Whether a loopback address cannot use the ServiceEntry with the usual name, since that may mean another host.
+  private func needsEntryOfItsOwn(_ exposure: Exposure, hosts: [String]) -> Bool {
+    func stored(_ exposure: Exposure) -> MeshObject? { Self.entries(of: exposure).compactMap { change.own($0.key) }.first }
+    guard let node = exposure.node else { return false }
+    var named: Exposure = exposure
+    named.isNamedAfterNode = true
+    if stored(named) != nil { return true }
+    guard case .serviceEntry(let usual)? = stored(exposure)?.spec else { return false }
+    if let owner = usual.endpoints.first?.labels[Exposure.nodeLabel] { return owner != node }
+    // An entry that names no node yet becomes this node's only if no rule outside this run leads to it.
+    let routes = Set(hosts.map { ObjectKey(kind: .httpRoute, namespace: exposure.namespace, name: Exposure.name(of: $0)) })
+    return change.objects.values.contains { object in
+      let others: [YAMLNode] = ExposedRoute.rules(of: object.tree).filter {
+        !routes.contains(object.key) || ExposedRoute.path(of: $0) != exposure.path
+      }
+      return others.flatMap(ExposedRoute.backends).contains {
+        DocumentTree($0["host"] ?? $0["name"]).text == exposure.backendHost
+      }
+    }
   }
 
   /// Checks how the run would affect routes that it does not name.

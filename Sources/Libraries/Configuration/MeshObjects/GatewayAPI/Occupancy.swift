@@ -6,13 +6,13 @@ extension GatewayAPI {
   public struct Fleet: Sendable {
     /// The gateway workloads grouped by node, with the queried node first.
     let nodes: [[GatewaySite]]
-    /// The service names of dedicated gateways whose workloads are all down.
-    let absentHosts: Set<String>
+    /// The Gateways that the Raft log dedicates to gateways of their own.
+    let dedicated: Set<ObjectKey>
     public var holdings: [VIPOwnership] = []
 
-    public init(nodes: [[GatewaySite]], absentHosts: Set<String> = []) {
+    public init(nodes: [[GatewaySite]], dedicated: Set<ObjectKey> = []) {
       self.nodes = nodes
-      self.absentHosts = absentHosts
+      self.dedicated = dedicated
     }
   }
 
@@ -76,7 +76,7 @@ extension GatewayAPI {
       self.teams = teams
       // The Gateways that have gateway workloads of their own, whether those run or are all down.
       let dedicatedPlacements = topology.placements.values.filter { placement in
-        placement.ownHosts(domain: domain).contains { fleet.absentHosts.contains($0) }
+        fleet.dedicated.contains(placement.gateway)
           || fleet.nodes.joined().contains { placement.owns(namespace: $0.namespace, labels: $0.labels) }
       }
       let root = MeshConfiguration.of(objects.first { $0.key == MeshConfiguration.key }?.object)?.rootNamespace

@@ -91,12 +91,6 @@ extension GatewayAPI {
       GatewayLabels.isNamed(labels) && namespace == gateway.namespace && labels[GatewayLabels.gatewayName] == gateway.name
     }
 
-    /// Returns the service hosts of the Gateway's dedicated workloads, which stay known to the mesh while those are down.
-    package func ownHosts(domain: String) -> [String] {
-      let usual = GatewayDefinition.name(forGateway: gateway.name)
-      return (name == usual ? [usual] : [usual, name]).map { "\($0).\(gateway.namespace).svc.\(domain)" }
-    }
-
     /// Whether the gateway workload `site` serves this Gateway.
     ///
     /// - Parameter hasOwnGateways: whether the Gateway has dedicated workloads. If so, no other workload serves it.

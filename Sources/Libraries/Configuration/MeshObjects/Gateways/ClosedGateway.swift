@@ -23,10 +23,12 @@ public struct ClosedGateway: Sendable, Hashable {
   /// The dead nodes that would otherwise serve the Gateway.
   public var deadNodes: [String] = []
 
-  /// - Parameter objects: must include all objects whose kind is in `kinds`.
-  public static func all(among objects: [StoredObject], at places: [Place], _ settings: ReferenceRules.Settings)
-    -> [ClosedGateway]
-  {
+  /// - Parameters:
+  ///   - objects: must include all objects whose kind is in `kinds`.
+  ///   - dedications: the Gateways that have gateways of their own, each with the nodes of those as far as they are known.
+  public static func all(
+    among objects: [StoredObject], at places: [Place], dedications: [ObjectKey: [String]], _ settings: ReferenceRules.Settings
+  ) -> [ClosedGateway] {
     let targets = PolicyTargets(Dictionary(objects.map { ($0.key, $0) }) { $1 }, settings)
     let scope = GatewayScope(targets[GatewayScope.key])
     let ofIstio = targets.all(.gateway).compactMap { stored -> ClosedGateway? in
@@ -38,11 +40,21 @@ public struct ClosedGateway: Sendable, Hashable {
     }
     // A Gateway with addresses may be served at a VIP, whose failure is reported as a separate problem.
     let ofAPI = targets.placements.compactMap { placement -> ClosedGateway? in
+      let hasListedGateway: Bool = places.contains { placement.owns(namespace: $0.site.namespace, labels: $0.site.labels) }
+      if !hasListedGateway, let nodes = dedications[placement.gateway] { return abandoned(placement.gateway, by: nodes) }
       let serving = placement.serving(among: places.map(\.site))
       if serving.isEmpty, let request = placement.awaitedPrivacy { return waiting(placement.gateway, for: request) }
       return closed(placement.gateway, at: places) { !placement.addresses.isEmpty || serving.contains($0) }
     }
     return (ofIstio + ofAPI + unattached(among: objects, settings)).sorted { $0.object < $1.object }
+  }
+
+  private static func abandoned(_ key: ObjectKey, by nodes: [String]) -> ClosedGateway {
+    let place: String = nodes.isEmpty ? "" : " on \(nodes.joined(separator: ", "))"
+    return ClosedGateway(
+      object: key, reason: "it is not served, since its own gateways\(place) are down",
+      remedy: "start them, or let the default gateways serve it: mesh-node gateway remove --for \(key.name) -n \(key.namespace)"
+    )
   }
 
   private static func waiting(_ key: ObjectKey, for request: GatewayAPI.PrivateRequest) -> ClosedGateway {

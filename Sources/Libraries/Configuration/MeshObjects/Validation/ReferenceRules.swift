@@ -21,6 +21,8 @@ public enum ReferenceRules {
     public var isolatesTenants = false
     /// The team namespaces, whose objects are restricted by `TeamRules`.
     public var teams: Set<String> = []
+    /// The objects that an upgrade lets guard every host name of the default gateway.
+    public var guardsOfAllHosts: Set<ObjectKey> = []
     /// Ports that no Gateway may open; nil if unknown.
     public var nodePorts: NodePorts?
     /// The names of the nodes by their addresses.

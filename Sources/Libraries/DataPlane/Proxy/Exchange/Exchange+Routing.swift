@@ -70,7 +70,7 @@ extension Exchange {
     var passedGateways = snapshot.gateways[index].gateways
     if passedGateways.count > 1 {
       passedGateways = snapshot.gateways[index].gateways(
-        ofOwner: routing.plan.route.flatMap { snapshot.gateways[index].gateway(of: $0) })
+        ofGuardian: routing.plan.route.flatMap { snapshot.gateways[index].guardian(of: $0) })
     }
     return SelectedFilters(from: local, port: snapshot.gateways[index].port, passing: passedGateways, in: state)
   }

@@ -245,7 +245,7 @@ extension GatewayListener {
     if others.leavesPublishedPaths { return true }
     if accessByGateway.isEmpty { return false }
     func policies(of route: RouteReference) -> AccessPolicies {
-      var found = gateway(of: route).map { accessByGateway[$0] } ?? access
+      var found = access(ofGuardian: guardian(of: route))
       found.logins = nil
       return found
     }

@@ -73,6 +73,7 @@ final class HostEntrance {
     guard let (position, match) = router.route(head, under: probe.condition, work: &work) else { return nil }
     let route = routes[position]
     let owner = listener.owners.indices.contains(index) ? listener.owners[index][position] : nil
+    let guardian: Int? = listener.guardian(ofRoute: position, inHost: index)
     var page = Page(route: route.origin?.object ?? gateway, gateways: listener.gateways(ofOwner: owner), domain: domain)
     if !listener.role.isTLS, route.onlyRedirectsToHTTPS {
       page.guards = [PageGuard(.https, of: page.route)]
@@ -90,14 +91,14 @@ final class HostEntrance {
     let policyOnRoute = route.origin.flatMap { listener.access.logins?.policy(on: $0) }.flatMap { listener.access.logins?[$0] }
     page.login = (requiredLogin ?? policyOnRoute).map { "SecurityPolicy \($0.policy)" }
     if let requiredLogin, let name = page.login { page.guards.append(PageGuard(.login(requiredLogin), of: name)) }
-    page.allowRules = policies(of: owner).allowRules
+    page.allowRules = policies(of: guardian).allowRules
     // A list of users guards the page only behind an identity provider's login, or behind a login that is broken.
-    let rules = policies(of: owner).guards.filter { found in
+    let rules = policies(of: guardian).guards.filter { found in
       guard case .denial(let rule) = found.check, rule.isListOfUsers else { return true }
       return requiredLogin?.oidc != nil || requiredLogin?.problem != nil
     }
     if requiredLogin == nil, Self.demandClaims(rules) { page.isServed = false }
-    page.guards += ofListener + rules + filters(on: names, passing: page.gateways)
+    page.guards += ofListener + rules + filters(on: names, passing: listener.gateways(ofGuardian: guardian))
     page.guards += Self.checks(of: route).map { [name = page.route] in PageGuard($0, of: name) }
     if let policy = listener.responses?.policy(on: route.origin, of: owner, host: Self.sample(of: host), after: nil) {
       page.guards.append(PageGuard(.responses, of: "BackendTrafficPolicy \(policy.name)"))
@@ -174,8 +175,7 @@ final class HostEntrance {
   /// The authorization and token rules that can apply at this host and port, cached by the index of the route's Gateway.
   private func policies(of owner: Int?) -> Policies {
     if let known = policiesByOwner[owner] { return known }
-    let access =
-      listener.accessByGateway.isEmpty ? listener.access : owner.map { listener.accessByGateway[$0] } ?? listener.access
+    let access: AccessPolicies = listener.access(ofGuardian: owner)
     func applicable(_ rules: AuthorizationRules?) -> [AuthorizationRule] {
       work += rules?.rules.count ?? 0
       return rules?.rules.compactMap { $0.given(outcome) } ?? []

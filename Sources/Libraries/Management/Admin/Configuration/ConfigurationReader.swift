@@ -97,7 +97,7 @@ struct ConfigurationReader {
       GatewayAPI.Status(
         objects: DiscoveredNamespaces.visible(objects), services: snapshot?.services ?? [], domain: settings.domain,
         address: settings.address, secondAddress: settings.secondAddress,
-        fleet: cluster.view.fleet(seenFrom: settings.name, snapshot, features.gatewayVIPs),
+        fleet: cluster.view.fleet(seenFrom: settings.name, features.gatewayVIPs),
         teams: control.rights.teamNames,
         after: times, at: clock.seconds)
     }

@@ -23,16 +23,22 @@ struct PermissionRevocation {
       }
       return ["message": "only recorded kubeconfigs work; see: mesh-node cluster kubeconfig list"]
     }
-    guard let permission = MigratedPermissions.all(in: control).first(where: { $0.id == request.name }) else {
+    let gateways: [WorkloadRecord] = cluster.view.gateways
+    let message: String
+    if let permission = MigratedPermissions.all(in: control).first(where: { $0.id == request.name }) {
+      message = "objects of the namespace \(permission.namespace) may \(permission.act) only where the cluster file permits it"
+    } else if let key = MigratedGuards(in: control).kept(at: gateways).first(where: {
+      MigratedGuards.id(of: $0) == request.name
+    }) {
+      message = "at the default gateway, \(key) guards only the Gateways of its namespace"
+    } else {
       throw AdminFailure(code: .notFound, message: "there is no permission '\(request.name)'; see: mesh-node check")
     }
-    let change: ConfigChange = MigratedPermissions.revoking(permission, in: control, author: author)
+    let change: ConfigChange = MigratedPermissions.revoking(request.name, in: control, gateways: gateways, author: author)
     guard try await configurationClient.submit(change, deadline: deadline).isAccepted else {
       throw AdminFailure(code: .conflict, message: "the configuration has changed meanwhile; repeat the command")
     }
     try await configurationClient.reachDecided(deadline: deadline, includingAuxiliary: true)
-    return [
-      "message": "objects of the namespace \(permission.namespace) may \(permission.act) only where the cluster file permits it"
-    ]
+    return ["message": message]
   }
 }

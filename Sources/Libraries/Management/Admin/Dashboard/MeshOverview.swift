@@ -45,7 +45,7 @@ actor OverviewCache {
   private let clock: WallClock
   private var guards: (revisions: SIMD3<UInt64>, open: [OpenGuard]) = (.zero, [])
   private var undiscoveredHosts: [String: String] = [:]
-  private var gateways: (of: InputVersions, closed: [ClosedGateway])?
+  private var gateways: (of: InputVersions, dedications: Set<RecordKey>, closed: [ClosedGateway])?
   private var last: (state: State, overview: MeshOverview)?
   private var endpoints: (of: InputVersions, endpoints: ServiceEndpoints)?
 
@@ -93,7 +93,10 @@ actor OverviewCache {
   }
 
   private func closedGateways(_ state: InputVersions, _ view: ClusterView) -> [MeshHealth.Facts.ClosedGateway] {
-    if gateways?.of != state { gateways = (state, features.guards.closedGateways(in: view)) }
+    let dedications: Set<RecordKey> = GatewayDedications.recordKeys(in: view.control)
+    if gateways?.of != state || gateways?.dedications != dedications {
+      gateways = (state, dedications, features.guards.closedGateways(in: view))
+    }
     return (gateways?.closed ?? []).map {
       MeshHealth.Facts.ClosedGateway(object: "\($0.object)", reason: $0.reason, remedy: $0.remedy, deadNodes: $0.deadNodes)
     }

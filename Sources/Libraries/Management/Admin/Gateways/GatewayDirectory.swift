@@ -14,6 +14,7 @@ struct GatewayDirectory {
   let snapshots: SnapshotPublisher
   let localWorkloads: LocalWorkloads
   let localGateways: LocalGateways
+  let dedications: DedicationChanges
 
   func list() -> [GatewayInfo] {
     cluster.view.gateways.map { record in
@@ -42,6 +43,11 @@ struct GatewayDirectory {
     let unopenedBefore = await snapshots.serving?.unopened ?? []
     try await localGateways.add(gateway)
     var reply = GatewayReply(message: "gateway \(gateway.key) runs on \(settings.name)", open: [], problems: [])
+    if let served = gateway.servedGateway, await !dedications.store(served) {
+      reply.problems.append(
+        "the cluster has not yet stored that \(served.name) has a gateway of its own, which needs a quorum; "
+          + "if this node stops before that, the default gateways serve it")
+    }
     guard let serving = await snapshots.serving else { return reply }
     let snapshot = serving.snapshot
     let key = "\(gateway.key)@\(settings.name)"
@@ -56,15 +62,27 @@ struct GatewayDirectory {
       })
     let closed = serving.unopened.filter { gatewayAddresses.contains($0.address) || !unopenedBefore.contains($0) }
     reply.open = gatewayAddresses.subtracting(serving.listeners.filter { $0.error != nil }.map(\.listener.name)).sorted()
-    reply.problems = closed.map { "\($0.address) is not open for \($0.gateways.joined(separator: ", ")): \($0.reason)" }
+    reply.problems += closed.map { "\($0.address) is not open for \($0.gateways.joined(separator: ", ")): \($0.reason)" }
     return reply
   }
 
-  /// - Parameter request: its name is `namespace/name`.
-  func remove(_ request: NameRequest) async throws -> AdminAPI.Reply {
+  func remove(_ request: RemoveGatewayRequest) async throws -> AdminAPI.Reply {
+    let removed: GatewayDefinition? = await localGateways.definition(of: request.name)
+    if removed == nil, let name = request.gateway {
+      let namespace = String(request.name.prefix { $0 != "/" })
+      return ["message": try await dedications.endAbsent(ObjectKey(kind: .kubernetesGateway, namespace: namespace, name: name))]
+    }
     let isInFile = try await localGateways.remove(request.name)
-    return [
-      "message": "gateway \(request.name) " + (isInFile ? "is as in the cluster file again" : "has left \(settings.name)")
-    ]
+    var message = "gateway \(request.name) " + (isInFile ? "is as in the cluster file again" : "has left \(settings.name)")
+    if let served = removed?.servedGateway, let rest = await dedications.endOwn(served) { message += "; \(rest)" }
+    return ["message": message]
+  }
+}
+
+extension GatewayDefinition {
+  /// The Gateway to which this gateway is dedicated.
+  fileprivate var servedGateway: ObjectKey? {
+    guard GatewayLabels.isNamed(publishedLabels), let name = labels[GatewayLabels.gatewayName] else { return nil }
+    return ObjectKey(kind: .kubernetesGateway, namespace: namespace, name: name)
   }
 }

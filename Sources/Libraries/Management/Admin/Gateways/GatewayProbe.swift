@@ -40,7 +40,9 @@ struct GatewayProbe {
 
   func everywhere(_ request: GatewayProbeRequest) async -> GatewayProbeAnswer {
     let view: ClusterView = node.cluster.view
-    let nodes: [NodeName] = Set(view.gateways.map(\.node)).filter { view.member($0)?.state.isLive == true }.sorted()
+    let nodes: [NodeName] = Set(view.gateways.map(\.node)).filter {
+      view.member($0)?.state.isLive == true && (request.node == nil || request.node == $0.string)
+    }.sorted()
     let inspection = node.nodeInspection
     let (results, missing) = await inspection.gather(from: nodes) { name in
       name == node.name ? await here(request) : try await inspection.probe(request, on: name)

@@ -128,7 +128,8 @@ extension NodeServices {
 
   var gatewayDirectory: GatewayDirectory {
     GatewayDirectory(
-      cluster: cluster, settings: settings, snapshots: snapshots, localWorkloads: workloads, localGateways: gateways)
+      cluster: cluster, settings: settings, snapshots: snapshots, localWorkloads: workloads, localGateways: gateways,
+      dedications: DedicationChanges(cluster: cluster, configurationClient: configuration))
   }
 
   var gatewayPreview: GatewayPreview { GatewayPreview(cluster: cluster, snapshots: snapshots) }

@@ -37,6 +37,7 @@ struct MeshState: Sendable {
     let desiredStates: [NodeName: DesiredNodeState]
     let addresses: AddressTable
     let teams: Set<DNSLabel>
+    let dedications: Set<RecordKey>
   }
 
   var viewInputs: ViewInputs {
@@ -45,7 +46,7 @@ struct MeshState: Sendable {
         control.revision.number, control.trust.version.number, cluster.registryVersion, snapshot?.revision,
         snapshot?.registryVersion, CertificateRecords.version(in: control),
       ], members: cluster.members, desiredStates: control.desiredStates, addresses: control.addresses,
-      teams: control.rights.teams)
+      teams: control.rights.teams, dedications: GatewayDedications.recordKeys(in: control))
   }
 
   struct Workload {

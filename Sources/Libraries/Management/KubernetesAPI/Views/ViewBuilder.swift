@@ -65,7 +65,7 @@ struct ViewBuilder {
       let status = GatewayAPI.Status(
         objects: DiscoveredNamespaces.visible(decoded.values.flatMap(\.values)), services: mesh.snapshot?.services ?? [],
         domain: mesh.domain, address: mesh.local.address.host, secondAddress: mesh.local.hosts.second,
-        fleet: mesh.cluster.fleet(seenFrom: mesh.local.name, mesh.snapshot, mesh.gatewayVIPs),
+        fleet: mesh.cluster.fleet(seenFrom: mesh.local.name, mesh.gatewayVIPs),
         teams: mesh.control.rights.teamNames,
         after: gateways?.status.times ?? GatewayAPI.ConditionTimes(), at: mesh.now)
       gateways = (mesh.viewInputs, status)

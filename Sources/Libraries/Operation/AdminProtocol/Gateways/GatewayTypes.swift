@@ -42,6 +42,18 @@ public struct GatewayReply: Codable, Sendable, Hashable {
   }
 }
 
+public struct RemoveGatewayRequest: Codable, Sendable {
+  /// `namespace/name` of the gateway.
+  public let name: String
+  /// The name of its Gateway. If the node has no such gateway, the dedications of those that are down end instead.
+  public let gateway: String?
+
+  public init(name: String, gateway: String?) {
+    self.name = name
+    self.gateway = gateway
+  }
+}
+
 public struct GatewayPreviewRequest: Codable, Sendable {
   public let sources: [ConfigSource]
   public let deleted: [ObjectKey]
@@ -75,10 +87,13 @@ public struct GatewayProbeRequest: Codable, Sendable {
   public let gateway: String
   /// The `https` URL to request; nil only looks at the Gateway's ports.
   public let url: String?
+  /// The only node whose gateways are tried; nil for all.
+  public let node: String?
 
-  public init(gateway: String, url: String?) {
+  public init(gateway: String, url: String?, node: String? = nil) {
     self.gateway = gateway
     self.url = url
+    self.node = node
   }
 }
 

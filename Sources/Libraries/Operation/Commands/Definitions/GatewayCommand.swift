@@ -23,6 +23,10 @@ extension Command {
         ], options: ["namespace", "for", "label", "service-account", "address", "port"]),
       Subcommand(
         name: "remove", scope: .node, operands: "[NAME]", summary: "stop a gateway that was added on this node",
+        discussion: """
+          With --for, on a node that has no such gateway, it gives up that Gateway's gateways that are down, as on a lost host.
+          Once a Gateway has none left, the default gateways serve it.
+          """,
         examples: ["sudo mesh-node gateway remove istio-ingressgateway"], options: ["namespace", "for"]),
       Subcommand(
         name: "adopt", scope: .cluster, operands: "CLASS ...",
@@ -93,7 +97,8 @@ private struct GatewayCommand {
 
   func remove(_ name: String?) async throws -> ExitStatus {
     let gateway = try definition(name ?? runningName(), like: nil)
-    let reply = try client.call(AdminAPI.removeGateway, NameRequest(name: gateway.key), timeout: .seconds(30))
+    let reply = try client.call(
+      AdminAPI.removeGateway, RemoveGatewayRequest(name: gateway.key, gateway: servedKey?.name), timeout: .seconds(30))
     try show(reply, as: format)
     let remains = try client.call(AdminAPI.gateways).contains { $0.name == gateway.name && $0.namespace == gateway.namespace }
     if !remains, let warning = await client.forgetDetached(gateway.name, in: gateway.namespace) { Terminal.errorLine(warning) }

@@ -9,7 +9,8 @@ extension Command {
     discussion: """
       For each host name, it writes a Certificate, a Gateway, a route, a redirect from HTTP and the policies of its options.
       It prints them, waits for the certificates, and tries a request through each gateway. The names' DNS records must point
-      to the gateways. In place of a service, you can give ADDRESS:PORT or the host name of a ServiceEntry.
+      to the gateways. In place of a service, you can give ADDRESS:PORT or the host name of a ServiceEntry. A loopback
+      address means this host, and only this node's gateways call it.
 
       The first time, choose the certificate authority with --acme, which also accepts its terms of service. Later runs use
       the cluster's issuer. After a failure, run the command again to retry at once. With --issuer none, or in a cluster
@@ -107,6 +108,7 @@ private struct ExposeCommand {
     var exposure = Exposure(namespace: namespace, service: target.name, port: target.port, issuer: issuerKey)
     (exposure.plainPort, exposure.securePort) = ports
     exposure.kind = target.kind
+    if target.kind == .address, Exposure.meansOwnHost(target.name) { exposure.node = "\(client.node)" }
     exposure.path = path
     exposure.options = options
     exposure.addresses = arguments.allValues("address")
@@ -143,6 +145,7 @@ private struct ExposeCommand {
     var variant: Exposure = exposure
     variant.service = host
     variant.kind = .redirect
+    variant.node = nil
     variant.path = nil
     variant.options = HostOptions()
     variant.options.hsts = exposure.options.hsts
@@ -221,11 +224,24 @@ private struct ExposeCommand {
 
   private func plan() throws -> ExposureChange {
     let state = try ExposureState(asking: client)
-    let plan = ExposurePlan(
+    var plan = ExposurePlan(
       exposure, hosts: hosts, variants: variants, issuer: issuer, retrying: attempts, among: state.objects
     ).change
     if let key = plan.written.map(\.key).first(where: state.unreadable.contains) {
       throw CommandFailure("\(key) exists, and this version cannot read it; correct or delete it first")
+    }
+    if let node = exposure.node {
+      let target: String = AddressForm.hostPort(exposure.service, exposure.port)
+      let nodes = Set(try client.call(AdminAPI.gateways).map(\.node))
+      let others: String = nodes.subtracting([node]).sorted().joined(separator: ", ")
+      let advice: String = "attach the program as a service, and expose that"
+      if !others.isEmpty, nodes.contains(node) {
+        plan.remarks.append(
+          "\(target) means the host of \(node), so the gateways of \(others) answer 503 for it; to use all gateways, \(advice)")
+      } else if !others.isEmpty {
+        plan.refusals.append(
+          "\(target) means the host of \(node), which has no gateway; run expose on the program's host, or \(advice)")
+      }
     }
     return try writer.judged(plan)
   }

@@ -41,7 +41,7 @@ struct ExposureCheck {
   func verdict(among objects: [MeshObject]) async throws -> Verdict {
     var verdict = Verdict(url: url(of: host), failures: try misdirections(among: objects))
     guard verdict.failures.isEmpty else { return verdict }
-    let request = GatewayProbeRequest(gateway: gateway, url: url(of: host.replacing("*", with: "any")))
+    let request = GatewayProbeRequest(gateway: gateway, url: url(of: host.replacing("*", with: "any")), node: exposure.node)
     let deadline = ContinuousClock.now + Self.timeout
     while true {
       let answer = try client.call(AdminAPI.probeGateway, request, timeout: Self.callTime)
@@ -67,9 +67,7 @@ struct ExposureCheck {
         return "on \(result.node), \(reason); to hand the port over there, stop that program (systemctl stop nginx), "
           + "and then run: mesh-node node reload"
       case .backend:
-        let isLocal = exposure.kind == .address && AddressForm.isLoopback(exposure.service) && results.count > 1
         return "the gateway of \(result.node) cannot call \(target): \(reason)"
-          + (isLocal ? "; each gateway calls its own loopback, so give an address that all of them reach" : "")
           + remedy(admitting: result.unallowedCaller)
       case .listener, .address, .gateway: return "on \(result.node), \(reason)"
       }
@@ -92,8 +90,19 @@ struct ExposureCheck {
       let gatewayAddresses = try client.call(AdminAPI.gateways).flatMap(\.addresses)
       resolvedInCluster += Self.addresses(of: host).filter(gatewayAddresses.contains)
     }
-    return resolvedInCluster.filter { !servedAt.map(AddressForm.canonical).contains($0) }.map {
-      "its name has the address \($0), where it is not served; correct the DNS record, or run expose with --address \($0)"
+    return try otherGateways()
+      + resolvedInCluster.filter { !servedAt.map(AddressForm.canonical).contains($0) }.map {
+        "its name has the address \($0), where it is not served; correct the DNS record, or run expose with --address \($0)"
+      }
+  }
+
+  /// Finds the addresses of the name at which another node's gateway would get the requests for this host's loopback.
+  private func otherGateways() throws -> [String] {
+    guard let node = exposure.node else { return [] }
+    let others: [String] = try client.call(AdminAPI.gateways).filter { $0.node != node }.flatMap(\.addresses)
+    return Self.addresses(of: host).filter(others.contains).map {
+      "its name has the address \($0), whose gateway cannot call the loopback of \(node); "
+        + "correct the DNS record, or attach the program as a service and expose that"
     }
   }
 

@@ -5,7 +5,7 @@ public final class GuardCoverage {
   /// The kinds of access control objects whose coverage is checked.
   public static let guardKinds: Set<ObjectKind> = Set(ObjectKind.allCases.filter(\.traits.isGuard) + [.httpRoute, .grpcRoute])
   /// The object kinds that affect which traffic the access controls cover.
-  public static let kinds: Set<ObjectKind> = guardKinds.union(portKinds).union([.virtualService, .namespace])
+  public static let kinds: Set<ObjectKind> = guardKinds.union(portKinds).union([.virtualService, .namespace, .ingress])
   private static let portKinds: Set<ObjectKind> = [
     .service, .serviceEntry, .gateway, .kubernetesGateway, .listenerSet, .gatewayClass, .configMap,
   ]
@@ -107,7 +107,7 @@ extension MeshObject {
   /// The target of an access control that selects workloads, or nil for other objects.
   var guardTarget: PolicyTarget? { key.kind == .telemetry ? nil : policyTarget }
 
-  var policyTarget: PolicyTarget? {
+  package var policyTarget: PolicyTarget? {
     switch spec {
     case .telemetry(let telemetry): telemetry.target
     case .authorizationPolicy(let policy): policy.target

@@ -59,7 +59,9 @@ final class GuardedPorts {
     if found.isEmpty {
       found = targets.services(expecting: target.matchLabels ?? [:], in: namespace).flatMap { ports(declaredBy: $0.object) }
     }
-    for gateway in targets.gateways(selectedBy: target, of: namespace) { found += ports(ofGateway: gateway) }
+    for gateway in targets.gateways(selectedBy: target, of: namespace) {
+      found += ports(ofGateway: gateway, onlyOf: targets.isGuest(namespace, at: gateway) ? namespace : nil)
+    }
     return found + targets.placements(selectedBy: target, of: namespace).flatMap { ports(of: $0) }
   }
 
@@ -138,11 +140,15 @@ final class GuardedPorts {
 
   // MARK: Gateways
 
-  private func ports(ofGateway workload: Workload) -> [GuardedPort] {
+  /// - Parameter namespace: the only namespace whose Gateways count, or nil for all.
+  private func ports(ofGateway workload: Workload, onlyOf namespace: String? = nil) -> [GuardedPort] {
+    func counts(_ gateway: ObjectKey) -> Bool { namespace == nil || gateway.namespace == namespace }
     let scope = GatewayScope(targets[GatewayScope.key])
     let site: GatewaySite = workload.site(at: [])
-    var found: [GuardedPort] = targets.placements.filter { serves(workload, $0) }.flatMap { ports(of: $0, at: workload) }
-    for stored in targets.all(.gateway) {
+    var found: [GuardedPort] = targets.placements.filter { counts($0.gateway) && serves(workload, $0) }.flatMap {
+      ports(of: $0, at: workload)
+    }
+    for stored in targets.all(.gateway) where counts(stored.key) {
       guard case .gateway(let gateway) = stored.object.spec,
         scope.selects(gateway, stored.key, namespace: workload.namespace, labels: workload.labels),
         site.mayBeConfigured(from: stored.key.namespace, teams: targets.settings.teams)

@@ -80,8 +80,15 @@ struct PolicyReach {
       return []
     }
     if reachesGateways {
-      if !targets.gateways(selectedBy: target, of: namespace).isEmpty { return [] }
       if !targets.placements(selectedBy: target, of: namespace).isEmpty { return [] }
+      let gateways: [PolicyTargets.Workload] = targets.gateways(selectedBy: target, of: namespace)
+      if !gateways.isEmpty {
+        let guardsOnlyOwn: Bool =
+          gateways.allSatisfy { targets.isGuest(namespace, at: $0) } && !targets.settings.guardsOfAllHosts.contains(key)
+        guard guardsOnlyOwn, !targets.hasGateways(in: namespace) else { return [] }
+        let reason = "at the default gateway it guards only the Gateways of its namespace, and \(namespace) has none"
+        return [selectsNothing(path, reason, hint: "write it in the Gateway's namespace, or in \(targets.rootNamespace)")]
+      }
     }
     let ofNamespace = isOfMesh ? "" : "of the namespace \(namespace) "
     let reason =

@@ -46,12 +46,20 @@ final class PolicyTargets {
   }
 
   func gateways(selectedBy target: PolicyTarget, of namespace: String) -> [Workload] {
-    let mayBeGuest: Bool = !settings.isolatesTenants && !settings.teams.contains(namespace)
+    let mayBeGuest: Bool = !settings.teams.contains(namespace)
     return settings.gateways.filter { gateway in
-      let isInScope: Bool = namespace == rootNamespace || gateway.namespace == namespace
-      if isInScope && target.selects(gateway.labels) { return true }
+      if !isGuest(namespace, at: gateway) && target.selects(gateway.labels) { return true }
       return mayBeGuest && GatewayLabels.isDefault(gateway.labels) && target.singlesOut(gateway.labels)
     }
+  }
+
+  /// Whether the namespace's objects guard only its own Gateways at this gateway, if they select it at all.
+  func isGuest(_ namespace: String, at gateway: Workload) -> Bool {
+    namespace != rootNamespace && gateway.namespace != namespace
+  }
+
+  func hasGateways(in namespace: String) -> Bool {
+    [ObjectKind.gateway, .kubernetesGateway, .ingress].contains { all($0).contains { $0.key.namespace == namespace } }
   }
 
   /// The Gateways whose Pods the selector would select in Istio.

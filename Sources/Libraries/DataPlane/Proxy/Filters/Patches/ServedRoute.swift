@@ -92,7 +92,7 @@ struct ServedRoutes {
       return route(.gateway(index, reference), of: local, in: state) {
         let listener = state.snapshot.gateways[index]
         var place = PatchedRoute.Place(PatchSite(listener), reference.map { listener.table.names(of: $0) })
-        place.gateways = listener.gateways(ofOwner: reference.flatMap(listener.gateway(of:)))
+        place.gateways = listener.gateways(ofGuardian: reference.flatMap(listener.guardian(of:)))
         return place
       }
     }
