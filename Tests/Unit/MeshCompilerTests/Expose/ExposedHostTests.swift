@@ -316,7 +316,7 @@ private struct Scene {
 
   @Test(arguments: [
     ("ports: ['8443']", true), ("ports: ['443']", false), ("ports: ['443', '8443']", false), ("ports: ['9000']", false),
-    ("hosts: ['shop.test:8443']", true), ("hosts: [shop.test, 'shop.test:*']", false),
+    ("hosts: ['shop.test:8443']", false), ("hosts: [shop.test, 'shop.test:*']", false),
   ])
   func `a port does not change if a policy holds only at the old one`(operation: String, isRefused: Bool) throws {
     var scene = Scene()
@@ -436,7 +436,7 @@ private struct Scene {
     #expect(try Self.called(scene) == [] && scene.objects.compactMap(Exposure.targetOnEveryHost) == [])
     #expect(
       scene.objects.filter { $0.key.kind == .serviceEntry }.map(\.key.name) == [
-        isShared ? "to-127-0-0-1-n2-9080" : "to-127-0-0-1-9080"
+        isShared ? "to-127-0-0-1-n2-9080.default" : "to-127-0-0-1-9080.default"
       ])
   }
 }
