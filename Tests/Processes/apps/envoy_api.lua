@@ -123,7 +123,7 @@ function requests.helpers(h)
     collectgarbage("count") > 0, os.getenv("POD_NAMESPACE"), fails(h.setUpstreamOverrideHost, h, "name.test")
 end
 
-function requests.override(h) h:setUpstreamOverrideHost(h:headers():get("x-host"), h:headers():get("x-strict") ~= nil) end
+function requests.override(h) h:setUpstreamOverrideHost(h:headers():get("x-endpoint"), h:headers():get("x-strict") ~= nil) end
 function requests.drain(h) h:streamInfo():drainConnectionUponCompletion() end
 
 function responses.reason(h) h:headers():replace(":status", 202) h:headers():setHttp1ReasonPhrase("Taken") end

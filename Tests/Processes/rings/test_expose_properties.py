@@ -191,7 +191,7 @@ def test_a_path_below_a_login_is_public_by_a_policy_that_came_first(lab):
     public = own_route(A, "api", rule("/admin/api", "blog"))
     lab.apply(*admin_area(A), made("SecurityPolicy", "default/api", {"targetRefs": [target("HTTPRoute", public["metadata"]["name"])]}))
     lab.apply(public)
-    assert [lab.ask(A, A, path).status for path in ("/admin/api", "/admin")] == [200, 401]
+    assert [lab.ask(A, A, path, user="lee").status for path in ("/admin/api", "/admin")] == [200, 401]
 
 
 def test_a_second_mount_passes_no_rule_on_paths(lab):

@@ -77,8 +77,8 @@ def test_a_script_gets_the_same_results_as_in_envoy(site, tmp_path):
     cases = [(case, {}) for case in plain.split()] + [
         ("body", {"body": b"body"}), ("chunks", {"body": b"x" * 300_000}), ("page", {"path": "/none"}), ("path", {"path": "/none"}),
         ("respond_grpc", {"content_type": "application/grpc"}), ("info", {"certificate": False}),
-        ("tls", {"certificate": False}), ("tls", {"certificate": True}), ("override", {"x_host": f"{site.front}:1"}),
-        *[("override", {"x_host": f"{site.front}:{number}", "x_strict": "1"}) for number in [site.ports["near"], 1]],
+        ("tls", {"certificate": False}), ("tls", {"certificate": True}), ("override", {"x_endpoint": f"{site.front}:1"}),
+        *[("override", {"x_endpoint": f"{site.front}:{number}", "x_strict": "1"}) for number in [site.ports["near"], 1]],
     ]
     with lua_envoy.envoy(site, script, tmp_path), site.applied(secret, gateway, routes, lua("api", GATEWAY, script)):
         pairs = [(case, ask(port, case, **request), ask(lua_envoy.PORT, case, **request)) for case, request in cases]

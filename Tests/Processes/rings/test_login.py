@@ -336,7 +336,8 @@ def test_those_headers_are_removed_at_another_gateway_for_the_same_service(site)
     rules = (f"targetRefs: [{{group: gateway.networking.k8s.io, kind: Gateway, name: first}}], "
              f"jwtRules: [{{issuer: '{site.provider.issuer}', outputClaimToHeaders: [{{header: x-email, claim: email}}]}}]")
     objects += [document(version, "HTTPRoute", "second", "parentRefs: [{name: second}], rules: [{backendRefs: [{name: web, port: 9001}]}]"),
-                document("security.istio.io/v1", "RequestAuthentication", "first", rules)]
+                document("security.istio.io/v1", "RequestAuthentication", "first", rules),
+                policy("second", "targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: second}]")]
     with site.applied(*objects):
         assert "x-email" not in json.loads(site.browser().request("GET", "http://second.test:8092/", {"x-email": "forged"}).body)
 

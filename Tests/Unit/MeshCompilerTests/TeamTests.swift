@@ -56,6 +56,9 @@ import Testing
     try #require(!Fixture.changeSet(mesh + text).hasErrors, "\(Fixture.changeSet(mesh + text).findings)")
     var settings = try Fixture.settings()
     settings.teams = teams
+    // Only a migrated permission lets a policy of another namespace guard the whole gateway.
+    settings.guardsOfAllHosts = Set(
+      [ObjectKind.authorizationPolicy, .requestAuthentication].map { ObjectKey(kind: $0, namespace: "shop", name: "x") })
     return try Fixture.compile(mesh + text, workloads() + more, settings: settings).snapshot
   }
 

@@ -34,12 +34,12 @@ import Testing
     let (answers, _, _) = try await Doors.open(plan) { doors -> [String] in
       let (quiet, grpc, inside) = (doors.connect(.gateway), doors.connect(.gateway), doors.connect(.outbound))
       quiet.send(Self.post + "\r\n<>")
-      grpc.send(Self.post + "Content-Type: application/grpc\r\n\r\n<")
+      grpc.send(Self.post.replacing("reviews", with: "ratings") + "Content-Type: application/grpc\r\n\r\n<")
       inside.send(Self.post + "\r\n<")
       // The end of a later request shows that the limit has passed.
       let stalled = doors.answer(.gateway, Self.post + "\r\n<")
       for wire in [grpc, inside] { wire.send(">") }
-      for _ in 0..<3 { doors.plain.permit() }
+      for _ in 0..<2 { doors.plain.permit() }
       return [stalled, quiet.receiveAll(), grpc.receiveAll(), inside.receiveAll()]
     }
     #expect(answers.map { $0.dropFirst(9).prefix(3) } == ["408", "200", "200", "200"])
