@@ -81,6 +81,7 @@ actor CertificateWatch: NodeComponent {
     var problems = await certificates().compactMap { held in
       held.note(at: now).map { Problem(held.state(at: now).isUsable ? .certificateExpiring : .certificateInvalid, $0) }
     }
+    problems += RevocationProblems.of(await snapshots.serving?.snapshot.gateways ?? [], at: now)
     // A CDN in front of the gateway may accept any name, so this is no error.
     for finding in await snapshots.serving?.uncoveredHosts ?? [] {
       problems.append(

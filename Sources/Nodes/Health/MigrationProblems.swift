@@ -35,7 +35,8 @@ struct MigrationProblems: NodeComponent {
     found += Set(loopbacks).sorted().prefix(Self.shownMax).map { target in
       Problem(
         .migratedPermission, "the upgrade has kept that every gateway publishes the \(target) of its own host",
-        remedy: "for each host name that mesh-node expose --list shows with it, run on the program's host: mesh-node expose "
+        remedy:
+          "for each host name that mesh-node expose --list shows with it and without a node, run on the program's host: mesh-node expose "
           + "\(target) HOST; if the program runs on several hosts, attach it there as one service, and expose that")
     }
     if UnrecordedKubeconfigs(in: cluster.view.control).areAccepted, await kubernetes.address != nil {

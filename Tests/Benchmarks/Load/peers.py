@@ -14,7 +14,7 @@ import sys
 from builds import Build, builds
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../Processes/harness"))
-from mesh import Mesh, eventually  # noqa: E402, F401
+from mesh import PERMISSIONS, Mesh, eventually  # noqa: E402, F401
 from process_costs import cpu_seconds_once_quiet, private_bytes, resident_bytes  # noqa: E402
 from required_tools import require  # noqa: E402
 
@@ -178,7 +178,7 @@ class BenchMesh(Mesh):
         self.directory = site.path(f"mesh-{first_host}")
         os.makedirs(f"{self.directory}/seed")
         self.addresses = {f"n{i}": site.address(first_host + i) for i in range(nodes)}
-        file = {"cluster": "bench", "config": ["seed"], "accessLog": "off", "localEndpointNamespaces": ["*"],
+        file = {"cluster": "bench", "config": ["seed"], "accessLog": "off", **PERMISSIONS,
                 "nodes": [{"name": name, "address": address, "locality": f"local/{name}", "gateway": name == "n0"}
                           for name, address in self.addresses.items()]}
         with open(self.cluster_file, "w") as out:

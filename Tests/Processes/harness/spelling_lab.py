@@ -100,6 +100,8 @@ def ask_http2(connection: socket.socket, request: Request, headers: dict[str, st
     from http2_peer import HTTP2Peer
 
     peer = HTTP2Peer(connection, is_client=True)
+    # A redirect repeats the bytes of the path.
+    peer.state.config.header_encoding = "latin-1"
     peer.state.config.validate_outbound_headers = peer.state.config.normalize_outbound_headers = False
     fields = [(":method", "GET"), (":scheme", "http"), (":path", request.target), *([] if request.authority is None else [(":authority", request.authority)]),
               *(("host", host) for host in request.hosts), *headers.items()]

@@ -228,15 +228,19 @@ def test_a_gateway_refuses_the_clients_that_its_secret_revokes(site):
         issue(site, client, f"far/sa/{client}", "revoking")
     pathlib.Path(site.directory, "index").touch()
     pathlib.Path(site.directory, "ca.cnf").write_text("[ca]\ndefault_ca=own\n[own]\ndatabase=index\ndefault_md=sha256\ndefault_crl_days=2\n")
-    for action in "-revoke revoked.crt", "-gencrl -out revoking.crl":
+    expired = "-gencrl -out expired.crl -crl_lastupdate 20200101000000Z -crl_nextupdate 20200201000000Z"
+    for action in "-revoke revoked.crt", "-gencrl -out revoking.crl", expired:
         subprocess.run(f"openssl ca -config ca.cnf -cert revoking.crt -keyfile revoking.key {action}".split(), cwd=site.directory, check=True)
     server = {"port": {"number": 8444, "name": "https", "protocol": "HTTPS"}, "hosts": ["revoking.test"],
               "tls": {"mode": "MUTUAL", "credentialName": "revoking"}}
     gateway = f"{ISTIO}\nkind: Gateway\nmetadata: {{name: revoking}}\nspec: {json.dumps({'selector': {'istio': 'ingressgateway'}, 'servers': [server]})}"
     values = {"tls.crt": read("kept.crt"), "tls.key": read("kept.key"), "ca.crt": read("revoking.crt")}
-    for more, expected in ({}, [True, True]), ({"ca.crl": read("revoking.crl")}, [True, False]):
+    for more, expected, problem in [({}, [True, True], None), ({"ca.crl": read("expired.crl")}, [False, False], "expired at 2020"),
+                                    ({"ca.crl": "no PEM"}, [False, False], "cannot be read"), ({"ca.crl": read("revoking.crl")}, [True, False], None)]:
         site.apply({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "revoking", "namespace": "istio-system"}, "stringData": values | more}, gateway)
         assert [is_served("kept"), is_served("revoked")] == expected
+        said = [line for line in site.outcome("status")[1].splitlines() if "revocation list" in line]
+        assert [problem in line for line in said] == ([True] if problem else []), said
 
 
 def body_by_http2(tls):

@@ -8,7 +8,9 @@ import Testing
     for inherited in [[:], ["https_proxy": ""]] {
       #expect(names(inherited) == ["http_proxy", "HTTP_PROXY", "https_proxy", "HTTPS_PROXY"])
     }
-    for name in ["https_proxy", "HTTPS_PROXY"] { #expect(names([name: "company"]) == ["http_proxy", "HTTP_PROXY"]) }
+    for name in ["https_proxy", "HTTPS_PROXY", "ALL_PROXY"] {
+      #expect(names([name: "company"]) == ["http_proxy", "HTTP_PROXY"])
+    }
   }
 
   @Test func `the proxy of an outer workload is not inherited`() {

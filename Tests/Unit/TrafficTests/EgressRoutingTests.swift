@@ -100,6 +100,6 @@ import Testing
 
   @Test func `an ExternalName without ports is followed for clients of the proxy`() throws {
     let zone = MeshZone(table: 0, in: try snapshot([]))
-    #expect(["db", "db.default.svc.cluster.local", "web"].map(zone.externalName) == ["db.test", "db.test", nil])
+    #expect(["db", "db.default.svc.cluster.local", "other"].map(zone.outsideName) == ["db.test", "db.test", "other"])
   }
 }

@@ -166,6 +166,7 @@ public final class HTTP2Session {
 
   /// The owners of the streams that are open.
   public var owners: [AnyObject] { streams.all.compactMap(\.owner) }
+  public var firstOwner: AnyObject? { streams.firstOwner }
 
   func open(_ id: Int32) -> HTTP2Stream {
     let stream = streams.open(id)

@@ -423,6 +423,13 @@ private struct Scene {
     }
   }
 
+  @Test func `the same command on another node does not move the host name`() throws {
+    var scene = Scene()
+    try scene.expose(Self.loopback(on: "n2"))
+    #expect(ExposedHost.all(among: scene.objects).flatMap(\.routes).map(\.node) == ["n2"])
+    #expect(try scene.expose(Self.loopback(on: "n1")).refusals.count == 1)
+  }
+
   @Test(arguments: [false, true])
   func `a stored entry without a node stays until each of its host names is exposed again`(isShared: Bool) throws {
     var scene = Scene()

@@ -120,6 +120,12 @@ private func istio(_ kind: String, _ name: String, _ spec: String) -> String {
     }
   }
 
+  @Test func `a proxy does not look up the short name of a service outside`() throws {
+    let snapshot = try NamedMesh("", [NamedMesh.workload("pay-1", of: "pay")]).snapshot
+    let zone = MeshZone(table: snapshot.localWorkloads[0].outbound, in: snapshot)
+    #expect(["pay", "PAY", "other", "pay.example"].map(zone.outsideName) == [nil, nil, "other", "pay.example"])
+  }
+
   @Test func `a ServiceEntry takes only the addresses of its host`() throws {
     let mesh = try NamedMesh(
       istio("ServiceEntry", "pay", "hosts: [pay.test], \(Self.outside)")

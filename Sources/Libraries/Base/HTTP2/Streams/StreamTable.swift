@@ -10,6 +10,7 @@ struct StreamTable {
   private(set) var count: Int = 0
 
   var all: [HTTP2Stream] { streams.compactMap { $0 } }
+  var firstOwner: AnyObject? { streams.lazy.compactMap { $0?.owner }.first }
 
   subscript(id: Int32) -> HTTP2Stream? {
     let ids = ids.span

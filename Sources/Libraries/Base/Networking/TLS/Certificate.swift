@@ -73,8 +73,8 @@ public struct Certificate: Hashable, Sendable {
       throw .tooLarge("the certificate", bytesMax: CertificateLimits.bytesMax)
     }
     der = Array(UnsafeBufferPointer(start: encoded, count: Int(count)))
-    guard let from = Self.unixSeconds({ broken in X509_get0_notBefore(pointer).map { ASN1_TIME_to_tm($0, broken) } }),
-      let until = Self.unixSeconds({ broken in X509_get0_notAfter(pointer).map { ASN1_TIME_to_tm($0, broken) } }),
+    guard let from = Self.unixSeconds(X509_get0_notBefore(pointer)),
+      let until = Self.unixSeconds(X509_get0_notAfter(pointer)),
       X509_get_extension_flags(pointer) & UInt32(EXFLAG_INVALID) == 0
     else { throw .malformed("the certificate") }
     notBefore = from
@@ -183,9 +183,9 @@ public struct Certificate: Hashable, Sendable {
   public func hash(into hasher: inout Hasher) { der.withUnsafeBytes { hasher.combine(bytes: $0) } }
 
   /// Converts an ASN.1 time to Unix seconds. It takes a closure, as the C type is opaque in OpenSSL 4 but a struct before.
-  private static func unixSeconds(_ convert: (UnsafeMutablePointer<tm>) -> Int32?) -> Int64? {
+  static func unixSeconds(_ time: UnsafePointer<ASN1_TIME>?) -> Int64? {
     var broken = tm()
-    guard convert(&broken) == 1 else { return nil }
+    guard let time, ASN1_TIME_to_tm(time, &broken) == 1 else { return nil }
     return Int64(timegm(&broken))
   }
 

@@ -12,6 +12,14 @@ final class RevocationHandle: @unchecked Sendable {
 public struct RevocationList: Sendable {
   let handle: RevocationHandle
 
+  /// The Unix seconds of its `thisUpdate` and `nextUpdate`; nil if it never expires.
+  public var validity: (from: Int64, until: Int64)? {
+    guard let from = Certificate.unixSeconds(X509_CRL_get0_lastUpdate(handle.pointer)),
+      let until = Certificate.unixSeconds(X509_CRL_get0_nextUpdate(handle.pointer))
+    else { return nil }
+    return (from, until)
+  }
+
   /// Every list of a PEM text; at least one, at most `TLSLimits.revocationListsMax`.
   public static func parse(pem: [UInt8]) throws(CertificateError) -> [RevocationList] {
     let max = TLSLimits.revocationListsMax

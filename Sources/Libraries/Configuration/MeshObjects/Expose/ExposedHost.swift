@@ -7,6 +7,8 @@ public struct ExposedHost: Encodable, Sendable {
     public let path: String?
     /// Each as `NAME:PORT`.
     public let targets: [String]
+    /// For a loopback target, the node whose host it means.
+    public let node: String?
     public let redirect: String?
   }
 
@@ -46,13 +48,13 @@ public struct ExposedHost: Encodable, Sendable {
   public static func all(among all: [MeshObject]) -> [ExposedHost] {
     let written: [MeshObject] = all.filter(Exposure.hasWritten)
     let objects: [ObjectKey: MeshObject] = Dictionary(written.map { ($0.key, $0) }) { first, _ in first }
-    var addresses: [String: String] = [:]
+    var endpoints: [String: DocumentTree] = [:]
     for object in written where object.key.kind == .serviceEntry {
       let spec = DocumentTree(object.tree)["spec"]
-      for host in spec["hosts"].texts { addresses[host] = spec["endpoints"].items.first?["address"].text }
+      for host in spec["hosts"].texts { endpoints[host] = spec["endpoints"].items.first }
     }
     func order(_ exposed: ExposedHost) -> (String, String, Int) { (exposed.host, exposed.namespace, exposed.isIstio ? 0 : 1) }
-    return written.compactMap { ExposedHost($0, objects, addresses) }.sorted { order($0) < order($1) }
+    return written.compactMap { ExposedHost($0, objects, endpoints) }.sorted { order($0) < order($1) }
   }
 
   /// Returns the addresses that are gateway VIPs, meaning that they are in an IPAddressPool.
@@ -65,8 +67,8 @@ public struct ExposedHost: Encodable, Sendable {
 
   /// Reads a host from its Gateway and the objects that are named after it. Nil for any other object.
   ///
-  /// - Parameter entries: the endpoint address of each ServiceEntry that `expose` created, keyed by the entry's host.
-  private init?(_ gateway: MeshObject, _ objects: [ObjectKey: MeshObject], _ entries: [String: String]) {
+  /// - Parameter entries: the endpoint of each ServiceEntry that `expose` created, keyed by the entry's host.
+  private init?(_ gateway: MeshObject, _ objects: [ObjectKey: MeshObject], _ entries: [String: DocumentTree]) {
     let key = gateway.key
     let isIstio = gateway.key.kind == .gateway
     let listeners: [HostListener] = HostListener.all(of: gateway).filter { Exposure.name(of: $0.host) == key.name }
@@ -75,9 +77,9 @@ public struct ExposedHost: Encodable, Sendable {
       let own: [HostListener] = listeners.filter { $0.protocol == scheme.uppercased() }
       return (own.first { $0.name == scheme } ?? own.first)?.port
     }
+    func name(of backend: YAMLNode) -> String { DocumentTree(backend["host"] ?? backend["name"]).text ?? "" }
     func target(_ node: YAMLNode) -> String {
-      let name: String = DocumentTree(node["host"] ?? node["name"]).text ?? ""
-      let shown: String = entries[name] ?? name
+      let shown: String = entries[name(of: node)]?["address"].text ?? name(of: node)
       return DocumentTree(node["port"]?["number"] ?? node["port"]).number.map {
         AddressForm.hostPort(shown, UInt16(clamping: $0))
       }
@@ -100,8 +102,10 @@ public struct ExposedHost: Encodable, Sendable {
     addresses = gateway.tree.nodes(at: ["spec", "addresses", "value"]).compactMap { DocumentTree($0).text }
     let rulesByPath = Dictionary(grouping: rules, by: ExposedRoute.path).sorted { ($0.key ?? "") < ($1.key ?? "") }
     routes = rulesByPath.map { path, ofPath in
-      Route(
-        path: path, targets: ofPath.flatMap(ExposedRoute.backends).map(target).removingRepeats(),
+      let backends: [YAMLNode] = ofPath.flatMap(ExposedRoute.backends)
+      return Route(
+        path: path, targets: backends.map(target).removingRepeats(),
+        node: backends.compactMap { entries[name(of: $0)]?["labels"][Exposure.nodeLabel].text }.first,
         redirect: ofPath.compactMap(ExposedRoute.redirectHost).first)
     }
     let ofPolicies: [String] = HostPolicy.allCases.flatMap { policy in

@@ -1,3 +1,5 @@
+import Primitives
+
 /// Plans a run of `expose`. It changes only what the options specify, so manual edits to a host's objects are kept.
 public struct ExposurePlan: Sendable {
   /// The kinds that a plan depends on.
@@ -43,6 +45,15 @@ public struct ExposurePlan: Sendable {
           + "or run mesh-node expose --remove \(host) and expose it again with all its options")
     }
     if let present { consider(present, for: exposure) }
+    // A repeated command that only adds an option must not publish another host's program.
+    let target: String = AddressForm.hostPort(exposure.service, exposure.port)
+    if let owner = present?.routes.first(where: { $0.path == exposure.path && $0.targets == [target] })?.node,
+      owner != exposure.node
+    {
+      let removal: String = "mesh-node expose --remove \(host)" + (exposure.path.map { " --path \($0)" } ?? "")
+      return change.refusals.append(
+        "\(host) leads to \(target) on \(owner), so run this command there; to move it to this host, first run: \(removal)")
+    }
     write(exposure.objects(for: host, certifiedIn: present?.certificateNamespace, retrying: attempt), for: exposure, at: host)
     addPolicies(of: exposure, at: host)
   }

@@ -361,7 +361,8 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
 
   /// How long this connection waits for a silent peer. Tunnels that share a connection have the same endpoints, so checking one is enough.
   private var patience: Patience {
-    let hasOther = key.cargo != .requests && (waiting.first ?? requests.first)?.hasOtherEndpoint == true
+    var first: HTTP2Upstream? { waiting.first ?? session.firstOwner.map { unsafeDowncast($0, to: HTTP2Upstream.self) } }
+    let hasOther = key.cargo != .requests && first?.hasOtherEndpoint == true
     return Patience(for: key.cargo, hasOtherEndpoint: hasOther, pings: terms.keepAlive, keepAlive: terms.tcpKeepAlive)
   }
 

@@ -209,11 +209,10 @@ final class ServingState: Sendable {
   /// The external host to connect to when a local workload requests a host and port that match no service. It is empty, and so has
   /// no address, if the name belongs to the mesh.
   func outsideHost(_ host: String, seenBy local: Int?) -> String {
-    var host = host
-    if !snapshot.names.services.isEmpty, let local, snapshot.localWorkloads.indices.contains(local) {
-      host = MeshZone(table: snapshot.localWorkloads[local].outbound, in: snapshot).externalName(of: host) ?? host
+    let table: Int? = local.flatMap {
+      snapshot.localWorkloads.indices.contains($0) ? snapshot.localWorkloads[$0].outbound : nil
     }
-    return MeshNames.isOfService(host, domain: snapshot.settings.domain) ? "" : host
+    return MeshZone(table: table, in: snapshot).outsideName(of: host) ?? ""
   }
 
   /// The manager of a client's connection.

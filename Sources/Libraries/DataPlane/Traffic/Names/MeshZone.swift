@@ -65,14 +65,17 @@ public struct MeshZone: Sendable {
     return isOfService && routedService(name) == nil ? .unknown : .elsewhere
   }
 
-  /// The name outside the mesh that an ExternalName Service stands for, for clients that leave resolving to their proxy.
-  public func externalName(of name: String) -> String? {
-    var target: String?
+  /// The name to look up outside for a client that leaves resolving to its proxy, which is an ExternalName Service's target or
+  /// the name itself. Nil if that belongs to the mesh, as a service's short name does on any port.
+  public func outsideName(of name: String) -> String? {
+    var target: String = name
     for _ in 0..<NameLimits.aliasesMax {
-      guard let next = named(target ?? name)?.service.externalName else { break }
+      guard let next = named(target)?.service.externalName else { break }
       target = next
     }
-    return target
+    if MeshNames.isOfService(target, domain: domain) { return nil }
+    let isShort: Bool = target.utf8.count { $0 == ASCII.dot } < 2
+    return isShort && routedService(target.lowercased()).map { isInZone($0.host) } == true ? nil : target
   }
 
   private func follow(_ target: String, _ kind: DNSRecord.Kind, aliases: Int) -> NameAnswer {

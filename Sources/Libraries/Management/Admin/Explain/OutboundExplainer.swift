@@ -125,14 +125,14 @@ struct OutboundExplainer {
       explanation.end(as: .notFound, missing.reply.body, reply: missing.reply)
       if target.isOpaque { explanation.verdict.status = nil }
     }
-    let outside = zone.externalName(of: host) ?? host
-    if explanation.verdict.kind == .passthrough, MeshNames.isOfService(outside, domain: snapshot.settings.domain) {
+    let outside: String? = zone.outsideName(of: host)
+    if explanation.verdict.kind == .passthrough, outside == nil {
       explanation.end(
-        as: .notFound, "the caller sees no service \(outside) with this port, and such a name never leaves the mesh",
+        as: .notFound, "the caller sees no service \(host) with this port, and such a name never leaves the mesh",
         reply: target.isOpaque ? nil : LocalReply(.connectFailed(.dns)))
     }
     // Skip the DNS lookup if its result cannot lead to a workload.
-    if explanation.verdict.kind == .passthrough, mayBeOfWorkload(port: called.port),
+    if explanation.verdict.kind == .passthrough, mayBeOfWorkload(port: called.port), let outside,
       let address = await explainLookup.addresses(ofOutside: outside)?.first
     {
       target.passedTo = .ip(address, port: called.port)

@@ -29,7 +29,8 @@ struct ExposedHostsCommand {
         }
         if one.routes.isEmpty { table.row(name, one.namespace, one.isClosed ? "closed" : "no route", state, options) }
         for route in one.routes {
-          let target = route.redirect.map { "redirect to \($0)" } ?? route.targets.joined(separator: ",")
+          let targets: String = route.targets.joined(separator: ",") + (route.node.map { " on \($0)" } ?? "")
+          let target = route.redirect.map { "redirect to \($0)" } ?? targets
           table.row(name + (route.path ?? ""), one.namespace, target, state, options)
         }
       }

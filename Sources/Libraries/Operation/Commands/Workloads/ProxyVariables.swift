@@ -4,13 +4,14 @@ enum ProxyVariables {
   private static let plain: [String] = ["http_proxy", "HTTP_PROXY"]
   static let secure: [String] = ["https_proxy", "HTTPS_PROXY"]
   /// gRPC libraries prefer these even for plaintext calls. They stay, since HTTPS to the outside may need them.
-  private static let others: [String] = ["grpc_proxy"] + secure
+  private static let others: [String] = ["grpc_proxy"] + forHTTPS
+  private static let forHTTPS: [String] = secure + ["all_proxy", "ALL_PROXY"]
   private static let exceptions: [String] = ["no_proxy", "NO_PROXY"]
   private static let loopback: Set<Substring> = ["localhost", "127.0.0.1", "127.0.0.0/8", "::1"]
 
   /// Programs differ in which spelling they prefer, so an inherited proxy for HTTPS keeps both from being set.
   static func leading(to proxy: String, besides inherited: [String: String]) -> [String: String] {
-    let names = secure.allSatisfy { inherited[$0]?.isEmpty != false } ? plain + secure : plain
+    let names = forHTTPS.allSatisfy { inherited[$0]?.isEmpty != false } ? plain + secure : plain
     return Dictionary(uniqueKeysWithValues: names.map { ($0, proxy) })
   }
 
