@@ -88,7 +88,7 @@ def test_each_job_is_one_command_and_keeps_the_others(door, others):
     listed = {each["host"].removesuffix(f".{zone}"): each for each in door.json("expose", "--list")}
     assert sorted(listed) == ["app", "nas", "office", "shop", "www.shop"]
     assert listed["shop"]["options"] == ["max-body=1000000", "rate-limit=2/3600s", "compress", "hsts"]
-    assert re.search(rf"^nas.{zone} +default +{NAS}:80 +issued", door.command("expose", "--list"), re.MULTILINE)
+    assert re.search(rf"^nas.{zone} +default +{NAS}:80 on n1 +issued", door.command("expose", "--list"), re.MULTILINE)
 
     expose("expose web shop.example --without rate-limit --without hsts")
     reply = door.ask(f"{shop}/files/a", source=INSIDE)

@@ -26,6 +26,14 @@ pytestmark = pytest.mark.long
 NODE_PORT, ENVOY_PORT = 15008, 15908
 CASES = needs.CONFORMANCE / "istio/security/authz/cases.json"
 GROUPS = json.loads(CASES.read_text()) if CASES.exists() else []
+# The hosts and paths of each group that the node refuses and Envoy allows. docs/reference/differences.md says why.
+STRICTER = {
+    "TestAuthz_PathTemplating": ["/store//cart"],
+    "http/allow-full-rule not hosts": ["not-exact.com:8080", "x.not-suffix.com:8080"],
+    **{f"http/allow-{rule} paths": ["//path/template"] for rule in ("full-rule", "path")},
+    **{f"http/allow-{rule} not paths": ["/NOT-EXACT", "/not-prefix"] for rule in ("full-rule", "path")},
+    **{f"http/custom-simple-http {provider} provider": ["/HTTPBIN1", "/HTTPBIN2"] for provider in ("gRPC", "HTTP", "unknown")},
+}
 NEW_CERTIFICATE = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 1".split()
 
 
@@ -122,4 +130,6 @@ def test_these_requests_tell_allowed_from_denied(mesh):
 @pytest.mark.parametrize("group", [pytest.param(group, id=group["name"]) for group in GROUPS if requests_of(group)] or [None])
 def test_envoy_decides_like_the_node(mesh, group):
     needs.skip_if(None if group else needs.NO_CONFORMANCE)
-    assert [(case, node, envoy) for case, (node, envoy) in zip(requests_of(group), decisions(mesh, group)) if node != envoy] == []
+    stricter = STRICTER.get(group["name"], [])
+    differences = [(case, node, envoy) for case, (node, envoy) in zip(requests_of(group), decisions(mesh, group)) if node != envoy]
+    assert differences == [(case, 403, 503) for case in requests_of(group) if case["host"] in stricter or case["path"] in stricter]
