@@ -76,11 +76,12 @@ import Testing
     #expect(Set(readable.map(\.path)).isDisjoint(with: ["/v1/backup", "/v1/workloads/credentials"]))
   }
 
-  @Test func `every user of the host reaches four routes and no other`() {
+  @Test func `every user of the host reaches five routes and no other`() {
     let open = Self.routes.filter { $0.permission == .register }.map { "\($0.method) \($0.path)" }
     #expect(
       open.sorted() == [
-        "GET /v1/process", "GET /v1/workloads/credentials", "POST /v1/workloads", "POST /v1/workloads/withdraw",
+        "GET /v1/process", "GET /v1/workloads/account", "GET /v1/workloads/credentials", "POST /v1/workloads",
+        "POST /v1/workloads/withdraw",
       ])
   }
 }

@@ -13,11 +13,11 @@ extension ProcessTests {
       spec: {ingressClassName: nginx, defaultBackend: {service: {name: details, port: {number: 9080}}}}
       """
 
-    private static func deny(_ label: String) -> String {
+    private static func deny(_ label: String, in namespace: String = "istio-system") -> String {
       """
       apiVersion: security.istio.io/v1
       kind: AuthorizationPolicy
-      metadata: {name: needs-token, namespace: istio-ingress}
+      metadata: {name: needs-token, namespace: \(namespace)}
       spec: {selector: {matchLabels: {istio: \(label)}}, action: DENY, rules: [{from: [{source: {notRequestPrincipals: ["*"]}}]}]}
       """
     }
@@ -84,8 +84,10 @@ extension ProcessTests {
 
     private func policyBesideAGateway(_ cluster: TestCluster) throws {
       try eventually("the gateway to answer") { try cluster.get("/absent", through: "n1").status == 404 }
-      let slip = try cluster.command(["apply", "--wait", "-f", "-"], input: Self.deny("ingres"))
-      #expect(slip.status == 0 && slip.output.contains("warning [IST0127]"), "\(slip)")
+      for text in [Self.deny("ingres"), Self.deny("ingressgateway", in: "without-gateways")] {
+        let slip = try cluster.command(["apply", "--dry-run", "-f", "-"], input: text)
+        #expect(slip.status == 0 && slip.output.contains("warning [IST0127]"), "\(slip)")
+      }
       let applied = try cluster.command(["apply", "--wait", "-f", "-"], input: Self.deny("ingressgateway"))
       #expect(applied.status == 0 && !applied.output.contains("IST0127"), "\(applied)")
       #expect(try cluster.get("/details/0", through: "n1").status == 403)

@@ -16,7 +16,10 @@ extension ProcessTests {
       let application = [Programs.bookinfo, "details", "--version", "v1", "--port", "9080", "--address", "0.0.0.0"]
       try cluster.launch("details", on: "n1", port: 9080, command: application)
       try cluster.waitUntilServed("/details/0", through: "n1")
-      func notes() throws -> [String] { try cluster.status("n1").notes.filter { $0.contains("STRICT") } }
+      let said = "default/details-v1 do not hold at 0.0.0.0:9080"
+      func notes() throws -> [Substring] {
+        try cluster.command(["status"], node: "n1").output.split(separator: "\n").filter { $0.contains(said) }
+      }
       #expect(try notes() == [])
       let policy = """
         apiVersion: security.istio.io/v1
@@ -25,9 +28,10 @@ extension ProcessTests {
         spec: { mtls: { mode: STRICT } }
         """
       #expect(try cluster.command(["apply", "--wait", "-f", "-"], input: policy).status == 0)
-      let said = "default/details-v1 listens on 0.0.0.0:9080"
       let shown = try notes()
-      #expect(shown.count == 1 && shown[0].contains(said) && shown[0].contains("--address 127.0.0.1"), "\(shown)")
+      #expect(shown.count == 1, "\(shown)")
+      let check = try cluster.command(["check"], node: "n1")
+      #expect(check.status == 1 && check.output.contains(said) && check.output.contains("--address 127.0.0.1"), "\(check)")
       for command in [["describe", "service", "details"], ["describe", "workload", "details-v1"], ["analyze"]] {
         #expect(try cluster.command(command, node: "n1").output.contains(said), "\(command)")
       }
