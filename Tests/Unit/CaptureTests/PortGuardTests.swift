@@ -17,6 +17,14 @@ import Testing
     #expect(uncaptured([80, 81], restricted: PortSet([81]))?.declared == [81])
   }
 
+  @Test func `only packets for a restricted port leave the hooked chains`() throws {
+    let rules = HostRules([], guards: [try #require(uncaptured([81]))])
+    let text = rules.baseTable.definition + rules.ownedTables(named: "t").replacement(reinjects: true)
+    let entries = text.split(separator: "\n").filter { $0.contains(" goto ") }
+    #expect(!entries.isEmpty && entries.allSatisfy { $0.contains("tcp dport { 81 }") }, "\(entries)")
+    #expect(!text.contains("chain outbound "))
+  }
+
   @Test func `workloads that differ only in their ports share their rules`() {
     let guards = [uncaptured([81]), uncaptured([82], user: 1001), uncaptured([80])].compactMap(\.self)
     #expect(HostRules([], guards: guards).guards.map(\.declared) == [[80, 81], [82]])

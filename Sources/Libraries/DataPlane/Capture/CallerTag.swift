@@ -29,5 +29,6 @@ enum CallerTag: Hashable, Sendable, CustomStringConvertible {
     return Chain("callers", nil, ["meta priority set meta skuid map { \(byUser.joined(separator: ", ")) }"] + byGroup)
   }
 
-  static let entry: String = "oif \"lo\" \(Rule.newConnection) goto callers"
+  /// Follows a match for SYNs.
+  static let entry: String = "oif \"lo\" goto callers"
 }

@@ -104,17 +104,19 @@ public struct HostRules: Hashable, Sendable {
       let accepted = [HoldRules.acceptDirect] + Rule.acceptOutbound(one.exclusions)
       refusals.append(Chain(chain, nil, accepted + ["meta l4proto tcp \(Rule.reset)"]))
     }
-    let passing = ["ct state established,related accept"] + Rule.acceptLoopback + virtual
+    let capturesCalls: Bool = hasLeftovers || !workloads.isEmpty || guards.contains { $0.capture != nil }
+    let passing = capturesCalls ? ["ct state established,related accept"] + Rule.acceptLoopback + virtual : []
     let closed = guards.flatMap(\.closed)
+    let toClosed: [String] = [InboundScope.newConnections(of: closed)]
     let hooked = [
       // Never matches. When the host's last NAT rule goes, the kernel stops translating open connections.
       Chain("keep_nat", .redirect, ["tcp dport 0 redirect"]),
       Chain("outbound", .output, passing + selection),
       Chain("tags", .reroute, callerTags.entry),
-      Chain("time_wait", .prerouting, only: [Rule.newConnection], InboundScope.endTimeWait(for: closed)),
+      Chain("time_wait", .prerouting, only: toClosed, InboundScope.endTimeWait(for: closed)),
       inboundRefusals(closing: []),
       // This chain runs after the one in which a running node reinjects the connections that TPROXY missed.
-      Chain("closed_inbound", .beforeDelivery, only: [Rule.newConnection], closed.flatMap { $0.uncaptured(Rule.reset) }),
+      Chain("closed_inbound", .beforeDelivery, only: toClosed, closed.flatMap { $0.uncaptured(Rule.reset) }),
     ]
     return PacketTable(
       name: Self.baseTableName, isOwned: false, chains: refusals + callerTags.chains + hooked, sets: StrictResets.declarations)
@@ -129,7 +131,7 @@ public struct HostRules: Hashable, Sendable {
     let ordered = groups.sorted { ($0.value.components.count, $0.key) < ($1.value.components.count, $1.key) }
     let chain = CallerTag.chain(
       users: Set(guards.flatMap(\.users)), node: nodeUser, groups: ordered.map { (group: $0.value, id: $0.key) })
-    return ([chain], [CallerTag.entry])
+    return ([chain], ["\(InboundScope.newConnections(of: guards.flatMap(\.local))) \(CallerTag.entry)"])
   }
 
   private func redirection(of workload: CapturedWorkload) -> Chain {

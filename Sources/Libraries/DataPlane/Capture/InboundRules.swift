@@ -15,6 +15,7 @@ struct InboundScope: Hashable, Sendable {
   /// Matches the packet's port or its socket.
   private(set) var match: String
   let exclusions: Exclusions
+  private let possiblePorts: PortSet
   private var family: PacketTable.Family = .inet
   private var comment: String = ""
   /// The callers of this host that are exempt, if the scope is for that host's connections. Nil selects those of other hosts.
@@ -24,6 +25,7 @@ struct InboundScope: Hashable, Sendable {
   init?(ports: [UInt16], _ exclusions: Exclusions) {
     guard !ports.isEmpty else { return nil }
     kind = .ports(ports)
+    possiblePorts = PortSet(ports)
     match = "tcp dport \(Rule.set(ports))"
     self.exclusions = exclusions
   }
@@ -39,6 +41,7 @@ struct InboundScope: Hashable, Sendable {
       Rule.newConnection, ports == .all ? nil : "tcp dport \(Rule.set(ports))", group?.match ?? "socket transparent <= 1",
     ]
     kind = group == nil ? .allListeners : .someListeners
+    possiblePorts = ports
     match = parts.compactMap(\.self).joined(separator: " ")
     self.exclusions = exclusions
   }
@@ -92,14 +95,22 @@ struct InboundScope: Hashable, Sendable {
 
   var looksAtSockets: Bool { ports.isEmpty }
 
+  /// Matches the SYNs that may be in these scopes. The port comes first, so that other connections pay for one comparison.
+  static func newConnections(of scopes: [InboundScope]) -> String {
+    let ports: PortSet = PortSet(ranges: scopes.flatMap(\.possiblePorts.ranges))
+    return ports == .all || ports.isEmpty ? Rule.newConnection : "tcp dport \(Rule.set(ports)) \(Rule.newConnection)"
+  }
+
   /// Returns the match expressions for every packet that the rules of these scopes may apply to, including reinjected SYNs.
   ///
   /// For most ports only new connections matter. At a declared port, every packet from another host matches, whatever its
   /// conntrack state: STRICT mode also ends open connections, and the ACK that answers a SYN cookie must reach the node's
   /// listener.
-  static func packets(of scopes: [InboundScope]) -> [String] {
+  ///
+  /// - Parameter others: further scopes, of which only new connections matter.
+  static func packets(of scopes: [InboundScope], and others: [InboundScope] = []) -> [String] {
     let declared = Set(scopes.flatMap(\.ports)).sorted()
-    return [Rule.newConnection] + (declared.isEmpty ? [] : ["iif != \"lo\" tcp dport \(Rule.set(declared))"])
+    return [newConnections(of: scopes + others)] + (declared.isEmpty ? [] : ["iif != \"lo\" tcp dport \(Rule.set(declared))"])
   }
 
   /// The rules that apply the statements to this scope's packets, unless their source address is excluded.
@@ -175,7 +186,7 @@ struct InboundRules: Sendable {
     rules += (captured + local).flatMap { $0.rules($0.fitting(tproxy)) }
     rules += captured.flatMap { ofReinjected([$0], $0.fitting(tproxy)) }
     return Chain(
-      "inbound", .prerouting, first, only: InboundScope.packets(of: captured),
+      "inbound", .prerouting, first, only: InboundScope.packets(of: captured, and: local),
       InboundScope.endTimeWait(for: captured + local) + rules)
   }
 
@@ -204,7 +215,7 @@ struct InboundRules: Sendable {
       return scope.rules(actions.flatMap { action in signs.map { "\($0) \(action)" } }, in: family)
     }
     return Chain(
-      "missed", .afterFirewall, only: [Rule.newConnection],
+      "missed", .afterFirewall, only: [InboundScope.newConnections(of: captured)],
       rules + ofReinjected(captured, ["socket transparent 0 \(Rule.reset)"]))
   }
 

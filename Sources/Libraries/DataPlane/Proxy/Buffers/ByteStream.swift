@@ -124,6 +124,14 @@ struct ByteStream: ~Copyable {
     session?.write(buffer) ?? Socket.write(descriptor, buffer)
   }
 
+  /// Writes a connection's last bytes. Without TLS, it half-closes once they are all taken, and the FIN shares their packet.
+  borrowing func writeLast(_ buffer: UnsafeRawBufferPointer) -> IOResult {
+    guard session == nil else { return write(buffer) }
+    let count: Int = Glibc.send(descriptor, buffer.baseAddress, buffer.count, Int32(MSG_NOSIGNAL | MSG_MORE))
+    if count == buffer.count { shutdownWrite() }
+    return count > 0 ? .bytes(count) : write(buffer)
+  }
+
   /// Writes two buffers in one system call, bypassing TLS. Returns the bytes written, or 0 on any failure.
   borrowing func writePlain(_ first: UnsafeRawBufferPointer, _ second: UnsafeRawBufferPointer) -> Int {
     isOpen ? max(0, cl_send_both(descriptor, first.baseAddress, first.count, second.baseAddress, second.count)) : 0

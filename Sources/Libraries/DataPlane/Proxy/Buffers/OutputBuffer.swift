@@ -59,11 +59,12 @@ struct OutputBuffer {
   }
 
   /// Writes what it can. `.bytes` when all is out, `.wouldBlock` when some is left, else the failure.
-  mutating func flush(to stream: borrowing ByteStream) -> IOResult {
+  mutating func flush(to stream: borrowing ByteStream, isLast: Bool = false) -> IOResult {
     if bytes.isEmpty { return .bytes(0) }
     while sent < bytes.count {
       let result = bytes.withUnsafeBytes { raw in
-        stream.write(UnsafeRawBufferPointer(rebasing: raw[sent...]))
+        let rest = UnsafeRawBufferPointer(rebasing: raw[sent...])
+        return isLast ? stream.writeLast(rest) : stream.write(rest)
       }
       guard case .bytes(let count) = result else {
         // Compacting any earlier would move a long body again for each part that is sent.

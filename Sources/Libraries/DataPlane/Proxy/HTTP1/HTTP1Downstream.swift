@@ -367,7 +367,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
   private func writeNow() {
     guard phase != .closed, phase != .handshake, !isProcessing else { return }
     let before = output.pending
-    switch output.flush(to: stream) {
+    switch output.flush(to: stream, isLast: phase == .closing) {
     case .bytes:
       if isStalled { setStalled(false) }
       if phase == .closing { finishClosing() }

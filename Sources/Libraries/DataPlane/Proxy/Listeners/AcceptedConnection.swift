@@ -46,18 +46,17 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
 
   func open() {
     guard let descriptor = socket?.descriptor else { return }
-    timer = worker.loop.schedule(after: state.options.handshakeTimeout, self)
-    do throws(SystemError) {
-      registration = try worker.loop.register(descriptor, self)
-    } catch {
-      return close()
-    }
     if servers?.expectsProxyProtocol == true || port.isMeshInbound {
       phase = .proxyHeader
       process()
     } else {
       afterProxyHeader()
     }
+    // At a plain TCP port, the connection already has its next owner.
+    guard phase != .done else { return }
+    timer = worker.loop.schedule(after: state.options.handshakeTimeout, self)
+    registration = try? worker.loop.register(descriptor, self)
+    if registration == nil { close() }
   }
 
   func ready(_ readiness: Readiness) { process() }

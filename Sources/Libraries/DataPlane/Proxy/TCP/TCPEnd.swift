@@ -241,7 +241,7 @@ final class SocketEnd: TCPEnd, EventHandler {
     guard phase != .closed else { return }
     phase = .closed
     connecting = nil
-    if let registration = registration.take() { loop.deregister(registration) }
+    if let registration = registration.take() { loop.deregister(registration, isClosing: true) }
     if abortively { stream.resetOnClose() }
     stream.close(orderly: !abortively)
     whenClosed.take()?()
