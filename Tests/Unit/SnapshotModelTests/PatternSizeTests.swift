@@ -19,6 +19,11 @@ import Testing
     #expect(try replacing(pattern, in: text, with: substitution) == result)
   }
 
+  /// Each of a million searches would scan the rest of the text.
+  @Test func `searches that take quadratic time are given up`() throws {
+    #expect(try replacing("a*b|a", in: String(repeating: "a", count: 1_000_000), with: "", bytesMax: 100_000) == nil)
+  }
+
   /// Built whole, it would take 60 GB.
   @Test func `a result that is too long is not built`() throws {
     let (path, long) = (String(repeating: "a", count: 60_000), String(repeating: "b", count: 1_000_000))

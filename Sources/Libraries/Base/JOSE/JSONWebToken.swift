@@ -70,12 +70,16 @@ public struct JSONWebToken: Sendable {
     if let end, end <= now, now - end >= Self.clockSkew { throw .expired }
   }
 
+  /// Anyone can send a token that names no key, and each key that is tried costs up to a millisecond.
+  private static let keysTriedMax: Int = 32
+
   public func checkSignature(by set: JSONWebKeySet) throws(TokenError) {
     let candidates = set.keys.filter { key in
       key.canVerify(algorithm) && (keyID == nil || key.id == nil || key.id == keyID)
     }
     guard !candidates.isEmpty else { throw .noKey }
-    guard candidates.contains(where: { $0.verify(signature, of: signed, algorithm) }) else { throw .signature }
+    let tried = candidates.prefix(Self.keysTriedMax)
+    guard tried.contains(where: { $0.verify(signature, of: signed, algorithm) }) else { throw .signature }
   }
 }
 

@@ -6,10 +6,10 @@ import Telemetry
 /// Turns `http[].match[]` entries into byte matches.
 enum MatchCompiler {
   /// nil when the entry can never hold: it has a pattern that no longer compiles.
-  static func compile(_ match: VirtualService.HTTPMatch) -> RouteMatch? {
-    guard let headers = fields(match.headers, lowercased: true),
-      let withoutHeaders = fields(match.withoutHeaders, lowercased: true),
-      let queryParameters = fields(match.queryParams, lowercased: false)
+  static func compile(_ match: VirtualService.HTTPMatch, _ patterns: CompiledPatterns?) -> RouteMatch? {
+    guard let headers = fields(match.headers, lowercased: true, patterns),
+      let withoutHeaders = fields(match.withoutHeaders, lowercased: true, patterns),
+      let queryParameters = fields(match.queryParams, lowercased: false, patterns)
     else { return nil }
     var result = RouteMatch(
       ignorePathCase: match.ignoreURICase, headers: headers, withoutHeaders: withoutHeaders,
@@ -18,22 +18,24 @@ enum MatchCompiler {
     case .exact(let text): result.path = .exact(Array(text.utf8))
     case .prefix(let text): result.path = .prefix(Array(text.utf8))
     case .regex(let text):
-      guard let pattern = try? Pattern(text) else { return nil }
+      guard let pattern = CompiledPatterns.pattern(text, among: patterns) else { return nil }
       result.path = .regex(pattern)
     case .present, nil: break
     }
     for (written, path) in [(match.scheme, \RouteMatch.scheme), (match.method, \.method), (match.authority, \.authority)] {
       guard let written else { continue }
-      guard let compiled = text(written) else { return nil }
+      guard let compiled = text(written, patterns) else { return nil }
       result[keyPath: path] = compiled
     }
     return result
   }
 
-  private static func fields(_ written: [Keyed<VirtualService.TextMatch>], lowercased: Bool) -> [FieldMatch]? {
+  private static func fields(_ written: [Keyed<VirtualService.TextMatch>], lowercased: Bool, _ patterns: CompiledPatterns?)
+    -> [FieldMatch]?
+  {
     var result: [FieldMatch] = []
     for field in written {
-      guard let compiled = text(field.value) else { return nil }
+      guard let compiled = text(field.value, patterns) else { return nil }
       if lowercased, let claim = claim(field.key) {
         result.append(FieldMatch(name: Array(field.key.utf8), match: compiled, claim: claim))
         continue
@@ -52,11 +54,11 @@ enum MatchCompiler {
     return path.dropFirst().dropLast().split(separator: "][").map(String.init)
   }
 
-  static func text(_ match: VirtualService.TextMatch) -> StringMatch? {
+  static func text(_ match: VirtualService.TextMatch, _ patterns: CompiledPatterns?) -> StringMatch? {
     switch match {
     case .exact(let text): .exact(Array(text.utf8))
     case .prefix(let text): .prefix(Array(text.utf8))
-    case .regex(let text): (try? Pattern(text)).map { .regex($0) }
+    case .regex(let text): CompiledPatterns.pattern(text, among: patterns).map { .regex($0) }
     case .present: .present
     }
   }

@@ -37,11 +37,12 @@ final class RouteCompiler: Sendable {
   private func route(_ rule: VirtualServiceIndex.Rule, at place: Place, _ lookup: Lookup) -> Route? {
     let written = rule.route
     let applicable = written.match.filter { applies($0, rule.namespace, at: place) }
-    let matches = applicable.compactMap(MatchCompiler.compile)
+    let patterns: CompiledPatterns? = rule.patterns?.value
+    let matches = applicable.compactMap { MatchCompiler.compile($0, patterns) }
     if matches.isEmpty && !written.match.isEmpty { return nil }
     guard let action = action(rule, at: place, lookup) else { return nil }
     let request = HeaderCompiler.request(written.headers.request)
-    var rewrite = written.rewrite.flatMap(Self.rewrite)
+    var rewrite = written.rewrite.flatMap { Self.rewrite($0, patterns) }
     if let authority = request.authority, rewrite?.authority == nil {
       rewrite = RewritePolicy(uri: rewrite?.uri, authority: authority)
     }
@@ -50,7 +51,7 @@ final class RouteCompiler: Sendable {
       name: written.name.isEmpty ? "default" : written.name, origin: rule.origin, matches: matches, action: action,
       timeout: timeout, retry: retry(written.retries), fault: written.fault.flatMap(Self.fault),
       mirrors: mirrors(rule, at: place, lookup),
-      cors: written.corsPolicy.map(Self.cors), rewrite: rewrite, requestHeaders: request.operations,
+      cors: written.corsPolicy.map { Self.cors($0, patterns) }, rewrite: rewrite, requestHeaders: request.operations,
       responseHeaders: HeaderCompiler.response(written.headers.response))
   }
 
@@ -121,10 +122,10 @@ final class RouteCompiler: Sendable {
     UInt32(min(1_000_000, max(0, (percentage * 10_000).rounded())))
   }
 
-  private static func rewrite(_ written: VirtualService.Rewrite) -> RewritePolicy? {
+  private static func rewrite(_ written: VirtualService.Rewrite, _ patterns: CompiledPatterns?) -> RewritePolicy? {
     let authority = written.authority.map { Array($0.utf8) }
     if let uri = written.uri { return RewritePolicy(uri: .replace(Array(uri.utf8)), authority: authority) }
-    guard let regex = written.uriRegexRewrite, let pattern = try? Pattern(regex.match) else {
+    guard let regex = written.uriRegexRewrite, let pattern = CompiledPatterns.pattern(regex.match, among: patterns) else {
       return authority.map { RewritePolicy(uri: nil, authority: $0) }
     }
     return RewritePolicy(uri: .regex(pattern, substitution: Array(regex.rewrite.utf8)), authority: authority)
@@ -150,8 +151,8 @@ final class RouteCompiler: Sendable {
       abort: written.abort?.answer, abortPartsPerMillion: partsPerMillion(written.abort?.percentage ?? 0))
   }
 
-  private static func cors(_ written: VirtualService.CORS) -> CORSPolicy {
-    let origins: [StringMatch] = written.allowOrigins.compactMap(MatchCompiler.text)
+  private static func cors(_ written: VirtualService.CORS, _ patterns: CompiledPatterns?) -> CORSPolicy {
+    let origins: [StringMatch] = written.allowOrigins.compactMap { MatchCompiler.text($0, patterns) }
     return CORSPolicy(
       allowOrigins: origins.map { admitsEveryOrigin($0) ? .present : $0 }, allowMethods: written.allowMethods,
       allowHeaders: written.allowHeaders, exposeHeaders: written.exposeHeaders, maxAge: written.maxAge,

@@ -172,6 +172,7 @@ struct VirtualHostCache {
     }
     compiled += 1
     let dependencies = DestinationDependencies(queries(), for: client, &pool)
+    for entry in rules { _ = entry.costlyPatterns?.value }
     let content = Lazy { HostRoutes(compile(dependencies)) }
     if earlier?.content.isMade == true {
       // Compile eagerly if the previous version of this host was in use.

@@ -1,4 +1,5 @@
 import MeshObjects
+import Primitives
 import SnapshotModel
 
 extension VirtualServiceIndex {
@@ -17,6 +18,7 @@ extension VirtualServiceIndex {
     /// False for a team's VirtualService whose mesh routes apply only to that team's own workloads.
     let isForOtherClients: Bool
     let http: [Rule]
+    let costlyPatterns: Lazy<CompiledPatterns>?
     let tls: [VirtualService.TLSRoute]
     let tcp: [VirtualService.TCPRoute]
     let findings: [Finding]
@@ -50,7 +52,11 @@ extension VirtualServiceIndex {
       isForOtherClients = leadsOnlyHome && teamScope?.takesOnlyOwnCalls(service) != false
       tls = service.tls
       tcp = service.tcp
-      self.http = http
+      let patterns = CompiledPatterns.ifCostly(http.lazy.map(\.route))
+      costlyPatterns = patterns
+      self.http =
+        patterns == nil
+        ? http : http.map { Rule(route: $0.route, namespace: $0.namespace, origin: $0.origin, patterns: patterns) }
       self.findings = findings
       self.delegates = delegates
       var keys: Set<String> = []
@@ -111,6 +117,7 @@ extension VirtualServiceIndex {
     var route: VirtualService.HTTPRoute
     var namespace: String
     var origin: RouteOrigin
+    var patterns: Lazy<CompiledPatterns>?
   }
   /// The mesh VirtualServices for one host.
   struct HostRules: Sendable {

@@ -35,7 +35,8 @@ public final class Pattern: Sendable {
 
   public func matches(_ text: [UInt8]) -> Bool { matches(text.span) }
 
-  /// `text` with every match replaced by `substitution` (`\1` names a group); nil when the result exceeds `bytesMax`.
+  /// `text` with every match replaced by `substitution` (`\1` names a group); nil when the result exceeds `bytesMax`,
+  /// or the searches take more than 0.1 s of CPU time.
   public func replacing(in text: Span<UInt8>, with substitution: [UInt8], bytesMax: Int) -> [UInt8]? {
     var length = -1
     let result = [UInt8](unsafeUninitializedCapacity: max(1, bytesMax)) { output, count in

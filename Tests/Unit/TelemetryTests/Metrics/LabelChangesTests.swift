@@ -41,6 +41,19 @@ extension RequestMetrics {
   #expect(metrics.series("istio_request_bytes").count == 2)
 }
 
+@Test func `labels of requests leave room for other services`() {
+  var metrics = RequestMetrics()
+  var labels = flow(LabelChanges(labels: [.requestCount: ["request_host": .value(0)]]))
+  for caller in 0...(TelemetryLimits.flowsMax / TelemetryLimits.tagValuesMax) {
+    labels.source.workload = "caller\(caller)"
+    let base = metrics.flow(labels)
+    for number in 0..<TelemetryLimits.tagValuesMax { _ = metrics.flow(base, tagged: ["h\(number)"]) }
+  }
+  labels.source.workload = "late"
+  let late = metrics.flow(labels)
+  #expect(metrics.reading.labels(of: late) == labels)
+}
+
 @Test func `labels of a request have series of their own, up to a limit`() throws {
   var metrics = RequestMetrics()
   let changes = LabelChanges(labels: [.requestCount: ["request_host": .value(0), "destination_version": .value(1)]])

@@ -3,6 +3,7 @@
 #include <re2/re2.h>
 
 #include <cstring>
+#include <ctime>
 #include <new>
 #include <string>
 
@@ -52,6 +53,24 @@ struct Output {
   }
 };
 
+/// Each search may scan the whole rest of the text, as with `a*b|a`, so replacing all matches can take quadratic time.
+/// The clock is a system call, which the few searches of an ordinary text do not pay for.
+struct SearchBudget {
+  static constexpr size_t searches_per_look = 32;
+  static constexpr int64_t nanoseconds_max = 100 * 1000 * 1000;
+  size_t searches = 0;
+  int64_t began = 0;
+
+  bool take() {
+    if (++searches % searches_per_look != 0) return true;
+    timespec time{};
+    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
+    const int64_t now = static_cast<int64_t>(time.tv_sec) * 1000000000 + time.tv_nsec;
+    if (searches == searches_per_look) began = now;
+    return now - began < nanoseconds_max;
+  }
+};
+
 }  // namespace
 
 extern "C" cre2_pattern *cre2_compile(const uint8_t *pattern, size_t length, int64_t memory_max, int program_max, char *error,
@@ -88,9 +107,11 @@ extern "C" ptrdiff_t cre2_replace(const cre2_pattern *pattern, const uint8_t *te
   const int count = 1 + re2::RE2::MaxSubmatch(substitution);
   if (count > 1 + pattern->re.NumberOfCapturingGroups()) return -1;
   Output out{output, capacity, 64 * capacity};
+  SearchBudget budget;
   size_t copied = 0;
   bool follows_match = false;
   for (size_t from = 0; from <= length && pattern->re.Match(input, from, length, re2::RE2::UNANCHORED, groups, count);) {
+    if (!budget.take()) return -1;
     const size_t start = static_cast<size_t>(groups[0].data() - input.data());
     // An empty match right behind another one is none.
     if (groups[0].empty() && follows_match && start == copied) {

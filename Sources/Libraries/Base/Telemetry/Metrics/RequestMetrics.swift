@@ -68,13 +68,19 @@ public struct RequestMetrics: Sendable {
     if let known = taggedFlows[flow.index]?[values] { return id(of: known) }
     var labels = reading.flows[Int(flow.index)]
     labels.tagValues = values
-    if taggedFlows[flow.index, default: [:]].count >= TelemetryLimits.tagValuesMax {
+    if isHalfFull || taggedFlows[flow.index, default: [:]].count >= TelemetryLimits.tagValuesMax {
       labels.tagValues = values.map { _ in "other" }
       if let known = taggedFlows[flow.index]?[labels.tagValues] { return id(of: known) }
     }
     let tagged = self.flow(labels)
     taggedFlows[flow.index, default: [:]][labels.tagValues] = tagged.index
     return tagged
+  }
+
+  /// Values that one service's clients choose must leave room for the series of all other services.
+  private var isHalfFull: Bool {
+    reading.flows.count >= TelemetryLimits.flowsMax / 2
+      || reading.http.count + reading.tcp.count >= TelemetryLimits.requestSeriesMax / 2
   }
 
   static func otherFlow(_ reporter: Reporter) -> FlowLabels {
