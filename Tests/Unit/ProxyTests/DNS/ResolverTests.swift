@@ -54,6 +54,7 @@ import Testing
     let later = EventLoop.monotonicNow() + .seconds(3600)
     #expect(resolver.addresses(of: "gone.example", now: later) { _ in } == good)
     #expect(resolver.addresses(of: "gone.example", now: later) { _ in } == good)
+    #expect(resolver.addresses(of: "gone.example", now: later + .seconds(86_400)) { _ in } == nil)
   }
 
   @Test func `names of the hosts file and addresses need no server`() async throws {

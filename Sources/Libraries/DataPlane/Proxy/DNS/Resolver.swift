@@ -5,8 +5,8 @@ import Synchronization
 /// Resolves names outside the mesh, on an event loop of its own.
 ///
 /// Answers, including negative ones, are cached for their TTL, within a minimum and a maximum. After an answer expires, its
-/// addresses are still served while the new query is in flight, and also if that query gets no answer. An unanswered query may
-/// be repeated after `ProxyLimits.unresolvedFor`.
+/// addresses are still served for a time while the new query is in flight, and also if that query gets no answer. An unanswered
+/// query may be repeated after `ProxyLimits.unresolvedFor`.
 final class Resolver: Sendable {
   typealias Answer = @Sendable ([IPAddress]) -> Void
 
@@ -50,8 +50,9 @@ final class Resolver: Sendable {
     if let literal = IPAddress(name) { return [literal] }
     let (cached, mustAsk) = entries.withLock { entries -> ([IPAddress]?, Bool) in
       var entry = entries[name] ?? Entry()
-      let lastGood = entry.addresses(keepingLast: keepingLast)
+      var lastGood = entry.addresses(keepingLast: keepingLast)
       if now < entry.expires { return (lastGood, false) }
+      if !keepingLast, now - entry.expires > ProxyLimits.staleAddressesServedFor { lastGood = [] }
       if entries[name] == nil, entries.count >= ProxyLimits.resolvedNames { Self.makeRoom(&entries) }
       let mustAsk = !entry.isAsking
       entry.isAsking = true

@@ -133,7 +133,7 @@ final class ServingState: Sendable {
       local.append((Array(snapshot.workloads[workload.workload].key.utf8), index))
       byWorkload[workload.workload] = index
     }
-    sourceNumbers = snapshot.localWorkloads.map { SourceNumbers.number($0, in: state.snapshot) }
+    sourceNumbers = SourceNumbers.numbers(in: state.snapshot)
     applications = state.snapshot.localWorkloads.map { local in
       state.snapshot.workloads.indices.contains(local.workload)
         ? state.application(state.snapshot.workloads[local.workload].key) : nil
