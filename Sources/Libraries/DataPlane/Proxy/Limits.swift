@@ -94,8 +94,8 @@ public enum ProxyLimits {
   static let rateLimitBudgets = 20_000
   /// The most rate limit domains with separate metrics. A typical mesh has one or two.
   static let rateLimitDomains = 100
-  /// Connections accepted from one listener in one event loop iteration.
-  static let acceptsPerTurn = 128
+  /// Connections accepted from one listener in one event loop iteration. Each takes some tens of microseconds.
+  static let acceptsPerTurn = 16
   /// The most idle upstream connections that a worker keeps, if the node has enough descriptors. It covers a burst of clients.
   /// Keeping a connection takes a few KiB, which is cheaper than opening it again.
   static let idleUpstreams = 16_384
@@ -105,6 +105,8 @@ public enum ProxyLimits {
   static let idleOutputBytes = 2048
   /// The most endpoints for which a worker remembers the server's observed idle timeout.
   static let closingTimes = 4096
+  /// How long such a timeout holds after the last close that agreed with it.
+  static let closingTimeKnownFor: Duration = .seconds(600)
   /// How long a connection to an application of this node lies idle before it is closed; applications often close theirs
   /// after 60 s, and a proxy that closes first cannot lose a request.
   static let applicationIdle: Duration = .seconds(55)
@@ -234,6 +236,8 @@ public enum ProxyLimits {
   /// The bounds on DNS TTLs: shorter ones would cause a lookup for each request, and longer ones would go stale.
   static let resolvedForMin: Duration = .seconds(1)
   static let resolvedForMax: Duration = .seconds(3600)
+  /// Addresses that expired longer ago may be another host's by now, so a call waits for the new answer.
+  static let staleAddressesServedFor: Duration = .seconds(2 * 3600)
   /// The delay before a failed lookup is repeated.
   static let unresolvedFor: Duration = .seconds(2)
   /// The minimum interval between a worker's reports that a JWKS lacks a token's key, since anyone can send such a token.

@@ -87,6 +87,25 @@ import Testing
     #expect(statuses[1].count { $0 != 200 } <= 1)
   }
 
+  @Test func `POSTs reuse connections after the application has closed one`() async throws {
+    let origin = Origin { origin, wire in
+      let responses = origin.connections == 1 ? 3 : 1_000
+      for _ in 0..<responses {
+        guard !wire.receive(until: "ok").isEmpty else { return }
+        wire.send("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
+      }
+      // The close meets the next request, as that of a restart may.
+      _ = wire.receive(until: "ok")
+      wire.reset()
+    }
+    let (statuses, _) = try await TestMesh(endpoints: [TestMesh.endpoint(origin.port)]).run { port in
+      (0..<50).map { _ in TestClient(port: port).request(Self.post)?.status }
+    }
+    #expect(statuses.count { $0 != 200 } == 1)
+    // A busy machine can make the close look like a timeout, which costs a few connections until it is disproved.
+    #expect(origin.connections < 25)
+  }
+
   @Test(arguments: [("HEAD", "200 OK"), ("GET", "204 No Content"), ("GET", "304 Not Modified")])
   func `a body that a response must not have is not taken for the next response`(method: String, status: String) async throws {
     let origin = Origin { _, wire in

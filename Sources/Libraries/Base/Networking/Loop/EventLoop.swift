@@ -8,8 +8,8 @@ import Synchronization
 /// Handlers, registrations and timers belong to the loop's thread, so they need no lock. Other threads may call only `post`,
 /// `postUnlessStopped`, `enqueue`, `start`, `stop`, `join` and `isOnLoop`. An actor may use a loop as its executor.
 ///
-/// Each iteration, or turn, waits for events once. It then runs the socket handlers, the timers, the jobs, and finally the
-/// handlers that asked to run at the end of the turn.
+/// Each iteration, or turn, waits for events once. It then runs the socket handlers, the timers, the jobs, the handlers
+/// that asked to run at the end of the turn, and finally some steps of long work.
 ///
 /// `Sendable` is unchecked because the compiler cannot express confinement to a thread, so assertions check it instead. Other
 /// threads touch only locks and atomics.
@@ -34,6 +34,12 @@ public final class EventLoop: SerialExecutor, @unchecked Sendable {
   private var timers = TimerWheel()
   private var turnEnds: [any TurnHandler] = []
   private var turnEndsRunning: [any TurnHandler] = []
+  private var steps = StepQueue()
+  /// The start of the latest turn in which a step was taken without waiting.
+  private var steppedAt: Instant = .zero
+  /// Set while a handler that has waited runs: the end of its time, and whether its first step is yet to come.
+  private var sliceEnd: Instant?
+  private var isStepOwed: Bool = false
   private let events: UnsafeMutablePointer<cl_epoll_event>
 
   private enum Job {
@@ -152,6 +158,23 @@ public final class EventLoop: SerialExecutor, @unchecked Sendable {
     turnEnds.append(handler)
   }
 
+  // MARK: Long work
+
+  /// Whether a step of long work, such as a TLS handshake, may run now. If not, the handler's `resumeStep` is called in its turn, and
+  /// then gets true at least once. On the loop only.
+  ///
+  /// - Parameter lane: the same number for all work of one cause.
+  public func mayStep(_ handler: any StepHandler, in lane: @autoclosure () -> Int) -> Bool {
+    assert(isOnLoop)
+    if let sliceEnd {
+      if exchange(&isStepOwed, with: false) || Self.monotonicNow() < sliceEnd { return true }
+    } else if steps.isEmpty {
+      if exchange(&steppedAt, with: now) != now || Self.monotonicNow() - now < SocketLimits.loopStepSlice { return true }
+    }
+    steps.add(handler, to: lane())
+    return false
+  }
+
   // MARK: Descriptors
 
   /// Watches a nonblocking descriptor for reading and writing, edge-triggered, until `deregister`. Call it on the loop only.
@@ -218,10 +241,12 @@ public final class EventLoop: SerialExecutor, @unchecked Sendable {
       fireTimers()
       runJobs()
       runTurnEnds()
+      if !steps.isEmpty { runSteps() }
     }
     slots = SlotTable()
     timers = TimerWheel()
     turnEnds = []
+    steps = StepQueue()
     thread.store(0, ordering: .releasing)
   }
 
@@ -243,7 +268,7 @@ public final class EventLoop: SerialExecutor, @unchecked Sendable {
 
   /// How long to wait: not at all when there is work, else until the next timer (−1: for ever).
   private func waitMilliseconds() -> Int32 {
-    guard nextJob >= jobs.count, turnEnds.isEmpty else { return 0 }
+    guard nextJob >= jobs.count, turnEnds.isEmpty, steps.isEmpty else { return 0 }
     // If the inbox is empty, tell posters under the same lock that they have to wake the loop from now on.
     let isInboxEmpty = inbox.withLock { inbox in
       inbox.waiting = inbox.jobs.isEmpty
@@ -291,5 +316,18 @@ public final class EventLoop: SerialExecutor, @unchecked Sendable {
     }
     // There are few handlers, and `removeAll` costs as much as five `popLast` calls.
     while turnEndsRunning.popLast() != nil {}
+  }
+
+  /// A fixed share would starve long work on a busy loop, so it gets half of the time that the rest of the turn has taken.
+  @inline(never) private func runSteps() {
+    var clock: Instant = Self.monotonicNow()
+    let end: Instant = clock + min(max((clock - now) / 2, SocketLimits.loopStepSlice), SocketLimits.loopStepTimeMax)
+    while clock < end, let handler = steps.take() {
+      sliceEnd = clock + SocketLimits.loopStepSlice
+      isStepOwed = true
+      handler.resumeStep()
+      clock = Self.monotonicNow()
+    }
+    sliceEnd = nil
   }
 }

@@ -6,6 +6,10 @@ public enum SocketLimits {
   public static let loopEventsPerTurn = 256
   /// The most posted jobs per loop iteration, so that a flood of posts does not starve sockets and timers.
   public static let loopJobsPerTurn = 256
+  /// The time of a loop iteration after which no further step of long work begins. A full TLS handshake takes longer.
+  static let loopStepSlice: Duration = .microseconds(250)
+  /// The most time that a busy loop gives to such steps in one iteration.
+  static let loopStepTimeMax: Duration = .milliseconds(5)
   /// Connections the kernel queues before `accept`; above the usual `somaxconn` (4096) it clamps.
   public static let listenerBacklog: Int32 = 4096
   /// The smallest allocation that requests huge pages, which are 2 MiB each.

@@ -130,6 +130,9 @@ public final class TLSSession {
     }
   }
 
+  /// Whether the handshake has got past its first message. For a server, that is the client's hello.
+  public var hasBegun: Bool { SSL_get_state(ssl) != TLS_ST_BEFORE }
+
   private func resumed() -> HandshakeResult {
     do throws(CertificateError) {
       try restoreVerification()

@@ -14,7 +14,7 @@ struct ByteStream: ~Copyable {
 
   let descriptor: Int32
   private let session: TLSSession?
-  private(set) var isHandshaking: Bool
+  private var isHandshaking: Bool
   private var isOpen = true
   private var resetsOnCrash: Bool = false
 

@@ -7,9 +7,8 @@ import Primitives
 /// One HTTP/1 connection from a client: reads requests in order, hands each to its exchange, writes what the exchange answers.
 ///
 /// Confined to its worker's thread. At most one request is under way; pipelined bytes wait in the read buffer.
-final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnHandler {
+final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnHandler, StepHandler {
   enum Phase {
-    case handshake
     /// Waiting for, or reading, a request head.
     case head
     /// A request is in flight.
@@ -64,7 +63,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
   init(_ stream: consuming ByteStream, from caller: DownstreamConnectionInfo, worker: Worker) {
     self.worker = worker
     self.caller = caller
-    phase = stream.isHandshaking ? .handshake : .head
+    phase = .head
     self.stream = stream
     manager = worker.state.manager(of: caller)
     parser = RequestParser(options: worker.state.requestOptions(at: caller.port, by: manager))
@@ -86,7 +85,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
       return
     }
     let firstBytes = caller.mayBeOpaque ? ProxyLimits.firstBytesOfCaptured : manager.firstBytesTimeout
-    setDeadline(phase == .handshake ? worker.state.options.handshakeTimeout : firstBytes)
+    setDeadline(firstBytes)
     // Normally wait for epoll's first event before reading. TLS may have buffered bytes that epoll cannot report.
     canRead = stream.isTLS || input != nil || worker.connections.isDraining
     process()
@@ -149,6 +148,8 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
     timer = worker.loop.schedule(at: deadline, self)
   }
 
+  func resumeStep() { if phase == .exchange { process() } }
+
   // MARK: Progress
 
   /// Does all pending work. A re-entrant call only notes that there may be more.
@@ -171,8 +172,6 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
   private func step(_ served: inout Int) {
     while true {
       switch phase {
-      case .handshake:
-        guard continueHandshake() else { return }
       case .head:
         isCongested = output.pending >= ProxyLimits.outputHighWater
         guard !isCongested, readHead() else { return }
@@ -190,35 +189,6 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
         return
       case .closed: return
       }
-    }
-  }
-
-  /// True when the handshake is over and the connection can go on.
-  private func continueHandshake() -> Bool {
-    switch stream.handshake() {
-    case .wouldBlock: return false
-    case .failed(let reason):
-      worker.counters.handshakeFailures += 1
-      worker.noteHandshakeFailure(reason.description)
-      close()
-      return false
-    case .done:
-      guard let peer = stream.meshPeer else {
-        worker.counters.handshakeFailures += 1
-        close()
-        return false
-      }
-      caller.peer = peer
-      caller.tls = stream.tls
-      adopt(worker.state)
-      phase = .head
-      if stream.applicationProtocol == "h2" {
-        giveWayToHTTP2()
-        return false
-      }
-      canRead = true
-      setDeadline(manager.headTimeout)
-      return true
     }
   }
 
@@ -365,7 +335,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
 
   /// Writes what is queued, and acts on what that makes possible.
   private func writeNow() {
-    guard phase != .closed, phase != .handshake, !isProcessing else { return }
+    guard phase != .closed, !isProcessing else { return }
     let before = output.pending
     switch output.flush(to: stream) {
     case .bytes:
@@ -458,7 +428,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
   var evictableSince: Instant? {
     if phase == .exchange, let exchange { return !decoder.isComplete && exchange.bodyIsTooSlow ? exchange.info.began : nil }
     let awaitsHeadOfClient = phase == .head && caller.port.listener.kind != .meshInbound
-    return awaitsHeadOfClient || phase == .handshake || phase == .lingering ? waitsSince : nil
+    return awaitsHeadOfClient || phase == .lingering ? waitsSince : nil
   }
 
   var requestsUnderWay: Int { phase == .exchange ? 1 : 0 }
@@ -526,9 +496,16 @@ extension HTTP1Downstream: Downstream {
         }
         input.consume(position)
         if event == .end { return .end }
+        if canRead, !mayReadOn() { return .needMore }
       }
       guard fill() else { return .needMore }
     }
+  }
+
+  /// A fast upload never empties the socket, so the reads of a long body take turns.
+  private func mayReadOn() -> Bool {
+    guard let exchange, exchange.info.requestBodyBytes > ProxyLimits.outputHighWater else { return true }
+    return worker.loop.mayStep(self, in: caller.port.lane(for: .uploads))
   }
 
   var requestTrailers: HeaderBlock? { decoder.trailers }

@@ -5,7 +5,7 @@ import Primitives
 import Traffic
 
 /// One HTTP/1.1 connection to an endpoint: connects, carries one request at a time, and goes back to its pool when clean.
-final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
+final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler, StepHandler {
   private enum Phase { case connecting, handshake, idle, busy, closed }
 
   private let worker: Worker
@@ -141,7 +141,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
       // A response may have been sent before the connection broke, for example 413 while the body was still flowing.
       canRead = true
       output.removeAll()
-      readNow()
+      readNow(mayYield: false)
       // Do not fail while paused for a slow client, which must still receive the rest of the response.
       if phase == .busy, !isPaused { fail(.reset) }
       return
@@ -186,6 +186,10 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
     return count >= 0 || (errno != EAGAIN && errno != EINTR)
   }
 
+  func noteIdleClose() {
+    worker.upstreams.learnClose(key, after: worker.loop.now - idleSince, responses: requestsCarried, at: worker.loop.now)
+  }
+
   // MARK: Events
 
   func ready(_ readiness: Readiness) {
@@ -199,7 +203,7 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
     case .idle:
       // A readable idle connection has either closed or sent unsolicited bytes (RFC 9112).
       if readiness.contains(.readable), isStale() {
-        worker.upstreams.learnClose(key, after: worker.loop.now - idleSince)
+        noteIdleClose()
         worker.upstreams.remove(self)
         close()
       }
@@ -230,7 +234,12 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
     continueHandshake()
   }
 
+  func resumeStep() {
+    if phase == .handshake { continueHandshake() } else if phase == .busy { readNow() }
+  }
+
   private func continueHandshake() {
+    guard !stream.isTLS || worker.loop.mayStep(self, in: key.hashValue) else { return }
     switch stream.handshake() {
     case .wouldBlock: return
     case .failed(let reason): fail(.connect(ProxyError.ConnectFailure(reason)))
@@ -250,12 +259,12 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
 
   // MARK: Reading
 
-  private func readNow() {
+  private func readNow(mayYield: Bool = true) {
     guard !isReading else { return }
     isReading = true
     var wasPaused: Bool
     repeat {
-      readUntilPaused()
+      readUntilPaused(mayYield: mayYield)
       wasPaused = isPaused
       observer?.flushClient()
       // If the client took everything at once, continue in this loop rather than recursing.
@@ -268,13 +277,15 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
     if let buffer = input.take() { worker.buffers.give(forResponses: buffer) }
   }
 
-  private func readUntilPaused() {
+  private func readUntilPaused(mayYield: Bool) {
     while phase == .busy, !isPaused {
       if let input, !input.isEmpty {
         guard use(input) else { return }
         continue
       }
       guard canRead else { return }
+      // A body that comes faster than it is compressed or sent never empties the socket, so further reads take turns.
+      if input != nil, mayYield, !worker.loop.mayStep(self, in: key.hashValue) { return }
       let buffer = input ?? worker.buffers.takeForResponses()
       input = buffer
       guard fill(buffer) else { return }
@@ -407,7 +418,8 @@ final class HTTP1Upstream: Upstream, EventHandler, TimerHandler, TurnHandler {
     let isBusy = phase == .busy
     // A reused connection that fails before any response was probably closed by the server while it lay idle.
     let isStale = isBusy && requestsCarried > 1 && !hasReceived
-    if isStale { worker.upstreams.learnClose(key, after: idledFor) }
+    if isStale { worker.upstreams.learnClose(key, after: idledFor, responses: requestsCarried - 1, at: worker.loop.now) }
+    if reason == .connect(.refused) { worker.upstreams.serverStopped(key) }
     close()
     observer?.upstreamFailed(UpstreamFailure(reason, isSent: isBusy && hasSent, isStale: isStale))
     observer?.flushClient()

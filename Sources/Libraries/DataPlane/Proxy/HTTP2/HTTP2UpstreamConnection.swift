@@ -8,7 +8,7 @@ import Traffic
 /// One HTTP/2 connection to an endpoint, shared by the requests of all clients with one source identity.
 ///
 /// Requests may be assigned to it while it is connecting. They begin once it `isReady`.
-final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
+final class HTTP2UpstreamConnection: EventHandler, TimerHandler, StepHandler {
   private enum Phase { case connecting, handshake, established, closed }
 
   let worker: Worker
@@ -238,7 +238,10 @@ final class HTTP2UpstreamConnection: EventHandler, TimerHandler {
     }
   }
 
+  func resumeStep() { if phase == .handshake { continueHandshake() } }
+
   private func continueHandshake() {
+    guard !stream.isTLS || worker.loop.mayStep(self, in: key.hashValue) else { return }
     switch stream.handshake() {
     case .wouldBlock: return
     // If there is no path through the borders, the socket closes before the server presents a certificate.

@@ -9,7 +9,7 @@ import Traffic
 
 /// An accepted connection whose protocol is not known yet. It reads a required PROXY header, inspects the ClientHello if TLS may
 /// pass through, performs the handshake, and hands the connection to its protocol's handler.
-final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
+final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler, StepHandler {
   private enum Phase { case proxyHeader, hello, handshake, reflecting, done }
 
   private(set) var caller: DownstreamConnectionInfo
@@ -22,6 +22,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
   private var stream: ByteStream?
   private var registration: Registration?
   private var timer = TimerToken.none
+  private var hasClientEnded: Bool = false
   /// At the mesh port: the server name of the endpoint that a gateway (`AutoPassthrough`) or a border has chosen.
   private var chosenEndpoint: [UInt8]?
   /// The trust domain of the site from which a border has brought the connection.
@@ -60,7 +61,12 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     }
   }
 
-  func ready(_ readiness: Readiness) { process() }
+  func ready(_ readiness: Readiness) {
+    if readiness.contains(.peerClosed) { hasClientEnded = true }
+    process()
+  }
+
+  func resumeStep() { process() }
 
   func timerFired(_ token: TimerToken) {
     guard token == timer else { return }
@@ -249,7 +255,13 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
   }
 
   private func shakeHands() {
-    guard stream != nil, let result = stream?.handshake() else { return }
+    guard let hasBegun = stream?.tls?.hasBegun else { return }
+    guard worker.loop.mayStep(self, in: port.lane(for: hasBegun ? .begunHandshakes : .newHandshakes)) else {
+      // A client that has ended before it got an answer cannot finish the handshake, so spare the work.
+      if hasClientEnded, !hasBegun { fail("the client ended before its handshake began") }
+      return
+    }
+    guard let result = stream?.handshake() else { return }
     switch result {
     case .wouldBlock: return
     // A load balancer's health probe closes without sending anything.

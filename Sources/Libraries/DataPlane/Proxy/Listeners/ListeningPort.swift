@@ -5,7 +5,10 @@ import SnapshotModel
 import Traffic
 
 /// One listener on one worker, with a socket if that worker accepts. Its connections refer to it to learn their purpose.
-final class ListeningPort: EventHandler, TimerHandler {
+final class ListeningPort: EventHandler, TimerHandler, TurnHandler {
+  /// The kinds of long work that a port's clients cause. Handshakes that have begun do not wait behind new ones.
+  enum Work: Int { case newHandshakes, begunHandshakes, uploads }
+
   let listener: ProxyListener
   let isGateway: Bool
   /// Its socket is that of a `UDPListener`.
@@ -55,6 +58,7 @@ final class ListeningPort: EventHandler, TimerHandler {
   private var socket: Listener?
   private var registration: Registration?
   private var pause = TimerToken.none
+  private var acceptsAtTurnEnd: Bool = false
 
   init(
     _ socket: consuming Listener?, at address: SocketAddress, for listener: ProxyListener, balance: ConnectionBalancer,
@@ -121,13 +125,22 @@ final class ListeningPort: EventHandler, TimerHandler {
     acceptAll()
   }
 
+  func turnEnded() {
+    acceptsAtTurnEnd = false
+    acceptAll()
+  }
+
+  /// The lane for `EventLoop.mayStep`. Objects are aligned, so the sum is unique.
+  func lane(for work: Work) -> Int { Int(bitPattern: ObjectIdentifier(self)) + work.rawValue }
+
   private func acceptAll() {
-    guard pause == .none else { return }
+    guard pause == .none, !acceptsAtTurnEnd else { return }
     for _ in 0..<ProxyLimits.acceptsPerTurn {
       guard socket != nil, acceptOne() else { return }
     }
     // More connections may be waiting, and edge-triggered epoll will not report them again.
-    pause = worker.loop.schedule(after: .zero, self)
+    acceptsAtTurnEnd = true
+    worker.loop.atEndOfTurn(self)
   }
 
   /// False when no connection waits, or accepting has to pause.

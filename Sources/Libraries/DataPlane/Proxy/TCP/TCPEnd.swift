@@ -78,7 +78,7 @@ protocol TCPConnectObserver: MovableCall {
 }
 
 /// A socket as one end.
-final class SocketEnd: TCPEnd, EventHandler {
+final class SocketEnd: TCPEnd, EventHandler, StepHandler {
   private enum Phase { case connecting, handshake, open, closed }
 
   var observer: (any TCPEndObserver)?
@@ -144,7 +144,10 @@ final class SocketEnd: TCPEnd, EventHandler {
     }
   }
 
+  func resumeStep() { if phase == .handshake { continueHandshake() } }
+
   private func continueHandshake() {
+    guard !stream.isTLS || loop.mayStep(self, in: address.hashValue) else { return }
     switch stream.handshake() {
     case .wouldBlock: return
     case .failed(let reason): failConnect(ProxyError.ConnectFailure(reason))

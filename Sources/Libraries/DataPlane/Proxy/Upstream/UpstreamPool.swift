@@ -66,8 +66,7 @@ final class UpstreamPool {
     fileprivate var connections: [HTTP1Upstream] = []
   }
 
-  /// Each server's idle timeout, learnt from when it closed an idle connection.
-  private var closedAfter: [UpstreamKey: Duration] = [:]
+  private var idleLimits: [UpstreamKey: ServerIdleLimit] = [:]
   private(set) var count = 0
   /// The number of open connections, including busy ones.
   private var open: [UpstreamKey: Int] = [:]
@@ -82,17 +81,12 @@ final class UpstreamPool {
 
   /// An idle connection, if one is left that its peer has not closed.
   func take(_ key: UpstreamKey, now: Instant, mustBeFresh: Bool) -> HTTP1Upstream? {
-    // A request that must not be done twice stays off connections that this peer is about to close.
-    if mustBeFresh, let life = closedAfter[key], let newest = idle[key]?.connections.last,
-      now - newest.idleSince + ProxyLimits.closeMargin >= life
-    {
-      return nil
-    }
     guard let shelf = idle[key] else { return nil }
+    if mustBeFresh, !idleLimits.isEmpty, !keepsClearOfIdleLimit(shelf, of: key, at: now) { return nil }
     while let connection = shelf.connections.popLast() {
       count -= 1
       if mustBeFresh || now - connection.idleSince > ProxyLimits.idleCheckAfter, connection.isStale() {
-        learnClose(key, after: now - connection.idleSince)
+        connection.noteIdleClose()
         connection.close()
         continue
       }
@@ -102,11 +96,37 @@ final class UpstreamPool {
     return nil
   }
 
-  /// Notes that the peer closed a connection which had lain idle so long; the shortest time counts.
-  func learnClose(_ key: UpstreamKey, after idle: Duration) {
-    if closedAfter.count >= ProxyLimits.closingTimes { closedAfter.removeAll() }
-    closedAfter[key] = min(closedAfter[key] ?? idle, idle)
+  /// Whether a request that must not be done twice may have the newest connection, which the server could be about to close.
+  ///
+  /// If not, the request opens another. So the newest is closed, and the oldest stays to show whether the limit is true.
+  @inline(never) private func keepsClearOfIdleLimit(_ shelf: Shelf, of key: UpstreamKey, at now: Instant) -> Bool {
+    guard let limit = idleLimits[key], let oldest = shelf.connections.first, let newest = shelf.connections.last,
+      limit.isNear(after: now - newest.idleSince)
+    else { return true }
+    let openFor: Duration = now - oldest.idleSince
+    if limit.hasExpired(at: now) {
+      idleLimits[key] = nil
+    } else if limit.isDisproved(byOpenFor: openFor), !oldest.isStale() {
+      idleLimits[key] = limit.corrected(byOpenFor: openFor)
+    }
+    guard idleLimits[key]?.isNear(after: now - newest.idleSince) == true else { return true }
+    if newest !== oldest {
+      shelf.connections.removeLast()
+      count -= 1
+      newest.close()
+    }
+    return false
   }
+
+  /// Notes that the peer closed a connection which had brought so many responses, and then lain idle for so long.
+  func learnClose(_ key: UpstreamKey, after idle: Duration, responses: Int, at now: Instant) {
+    guard ServerIdleLimit.isTimeout(closedAfter: idle, responses: responses) else { return }
+    if idleLimits.count >= ProxyLimits.closingTimes { idleLimits = [:] }
+    idleLimits[key, default: ServerIdleLimit(closedAfter: idle, at: now)].noteClose(after: idle, at: now)
+  }
+
+  /// A server that refuses connections has stopped, and that is why it closed its connections.
+  func serverStopped(_ key: UpstreamKey) { idleLimits[key] = idleLimits[key]?.afterStop }
 
   private func shelf(for key: UpstreamKey) -> Shelf {
     if let known = idle[key] { return known }

@@ -1,11 +1,12 @@
 import Networking
 
 /// Takes the SYNs that wait on their way to a captured workload's outbound port.
-final class SYNQueueReader: EventHandler, TimerHandler {
+final class SYNQueueReader: EventHandler, TimerHandler, TurnHandler {
   private let port: ListeningPort
   private let loop: EventLoop
   private var open: (queue: SYNQueue, registration: Registration)?
   private var timer = TimerToken.none
+  private var readsAtTurnEnd: Bool = false
   private var pause = ProxyLimits.synQueuePauses.lowerBound
 
   /// Nil unless this worker is the one that reads the port's queue. IPv4's listener stands for both families.
@@ -31,11 +32,16 @@ final class SYNQueueReader: EventHandler, TimerHandler {
     pause = min(pause * 2, ProxyLimits.synQueuePauses.upperBound)
   }
 
-  func ready(_ readiness: Readiness) { if timer == .none { read() } }
+  func ready(_ readiness: Readiness) { if !readsAtTurnEnd { read() } }
 
   func timerFired(_ token: TimerToken) {
     timer = .none
-    if open == nil { takeQueue() } else { read() }
+    takeQueue()
+  }
+
+  func turnEnded() {
+    readsAtTurnEnd = false
+    read()
   }
 
   private func read() {
@@ -45,7 +51,8 @@ final class SYNQueueReader: EventHandler, TimerHandler {
       if DescriptorStore.shared.isFrozen { syn.decide(.accept) } else { port.hold(syn) }
     }
     // More SYNs may be waiting, and edge-triggered epoll will not report them again.
-    timer = loop.schedule(after: .zero, self)
+    readsAtTurnEnd = true
+    loop.atEndOfTurn(self)
   }
 
   func close() {
