@@ -25,12 +25,19 @@ public struct CallingProcess: Sendable {
     return list
   }
 
-  /// Reads the parent's id from a line like `4711 (name) S 4700 …`. The name may hold blanks and brackets.
-  public static func parent(of process: pid_t) -> pid_t? {
+  public static func parent(of process: pid_t) -> pid_t? { fields(of: process).dropFirst().first.flatMap { pid_t($0) } }
+
+  /// The process group; nil for a zombie.
+  static func group(ofLiving process: pid_t) -> pid_t? {
+    let fields: [Substring] = fields(of: process)
+    return fields.count > 2 && fields[0] != "Z" ? pid_t(fields[2]) : nil
+  }
+
+  /// What follows the name in a line like `4711 (name) S 4700 4711 …`. The name may hold blanks and brackets.
+  private static func fields(of process: pid_t) -> [Substring] {
     let line = text(process, "stat")
-    guard let end = line.lastIndex(of: ")") else { return nil }
-    let fields = line[end...].split(separator: " ")
-    return fields.count > 2 ? pid_t(fields[2]) : nil
+    guard let end = line.lastIndex(of: ")") else { return [] }
+    return Array(line[end...].split(separator: " ").dropFirst())
   }
 
   /// The effective user of the process, as in `PeerCredentials`.

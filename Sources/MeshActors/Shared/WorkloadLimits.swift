@@ -16,6 +16,8 @@ public enum WorkloadLimits {
   public static let metricsPathBytesMax = 1024
   /// The bytes that are kept of the output of a health check's command. Its last line tells why it failed.
   static let commandOutputBytesMax = 1024
+  /// The most runs of one command that may have outlived SIGKILL. No further one starts until one of them has ended.
+  static let stuckCommandsMax: Int = 4
   /// The lifetime of a workload's token, as in SPIRE. It is short, so that a token found in a log is of little use.
   static let tokenSeconds: Int64 = 300
   /// The most ancestors searched for the process that registered an application. Shells and runtimes add a few.

@@ -4,13 +4,13 @@ import Primitives
 import Proxy
 import SnapshotModel
 
-/// Lists the certificates of a node's gateways. Every scrape asks for them, so those of Secrets are parsed only once.
+/// Lists the certificates of a node's gateways. Every scrape asks for them, so they are parsed only once.
 struct GatewayCertificates {
   private var parsed: [[UInt8]: [Certificate]] = [:]
 
   /// The certificates that servers of Gateways show, and the CAs by which they verify clients. Files that cannot be read are
   /// among the proxy's `tlsProblems`.
-  mutating func held(by listeners: [GatewayListener]) -> [HeldCertificate] {
+  mutating func held(by listeners: [GatewayListener], files: TLSFiles) -> [HeldCertificate] {
     var used: [[UInt8]: [Certificate]] = [:]
     defer { parsed = used }
     func parse(_ pem: [UInt8]) -> [Certificate] {
@@ -23,14 +23,14 @@ struct GatewayCertificates {
       let shown = tls.sources.flatMap { source -> [HeldCertificate] in
         switch source {
         case .material(let chain, _): held(parse(chain), by: listener, Self.newSecret)
-        case .files(let path, _): held(Self.certificates(in: path), by: listener, "replace \(path) before")
+        case .files(let path, _): held(parse((try? files.pem(path)) ?? []), by: listener, "replace \(path) before")
         case .workload, .missing: []
         }
       }
       let clientCAs: (certificates: [Certificate], remedy: String) =
         switch tls.authorities {
         case .material(let pem): (parse(pem), Self.newSecret)
-        case .file(let path): (Self.certificates(in: path), "replace \(path) before")
+        case .file(let path): (parse((try? files.pem(path)) ?? []), "replace \(path) before")
         case nil: ([], "")
         }
       return shown
@@ -38,10 +38,6 @@ struct GatewayCertificates {
           HeldCertificate(name: listener.server, kind: .clientAuthority, certificate: $0, remedy: clientCAs.remedy)
         }
     }
-  }
-
-  private static func certificates(in path: String) -> [Certificate] {
-    (try? Certificate.parse(pem: ConfiguredFile.pem(path))) ?? []
   }
 
   private static let newSecret = "clients refuse it then; apply a new Secret"

@@ -87,7 +87,7 @@ extension NodeParts {
     case "stdout": options.accessLog = { LogOutput.standardOutput.add(calls: $0) }
     default:
       let access = LogOutput(
-        try LogDestination(path: file.resolved(file.accessLog), orWarnIn: self.options.isService ? log : nil))
+        try LogDestination.named(file.resolved(file.accessLog), orWarnIn: self.options.isService ? log : nil))
       options.accessLog = { access.add(calls: $0) }
     }
     if let audit { options.auditLog = { audit.output.add(calls: $0) } }

@@ -122,7 +122,8 @@ struct NodeParts {
     case let path:
       let own = "\(file.dataDirectory(of: node))/\(ClusterFile.auditLogName)"
       let chosen = path.map { file.resolved($0.replacing("{node}", with: node.name.string)) }
-      output = try LogDestination(path: chosen ?? own, isOwn: chosen == nil, orWarnIn: log)
+      output =
+        try chosen.map { try LogDestination.named($0, orWarnIn: log) } ?? LogDestination(path: own, isOwn: true, orWarnIn: log)
     }
     return AuditLog(to: output, node: node.name.string) { clock.milliseconds() }
   }

@@ -137,6 +137,7 @@ public enum NodeProcess {
   ) async throws {
     while await !runtime.lifecycle.isAskedToEnd {
       if let signal = pending().first(where: isEnd) {
+        ServiceManager.askForTimeToStop()
         if signal == restartSignal {
           runtime.log.info("stopping for a restart; the workloads stay published")
           for descriptor in await runtime.stopForRestart().values { close(descriptor) }

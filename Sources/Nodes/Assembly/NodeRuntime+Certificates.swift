@@ -39,7 +39,7 @@ extension NodeRuntime {
         remedy: "\(owner) renews it while it runs; start that node, or, if it is gone for good: mesh-node node forget \(owner)")
     }
     let listeners = await snapshots.serving?.snapshot.gateways ?? []
-    return meshCertificates + gatewayCertificates.held(by: listeners) + operatorChain + authorities
+    return meshCertificates + gatewayCertificates.held(by: listeners, files: proxy.tlsFiles) + operatorChain + authorities
   }
 
   nonisolated var nodeAuthorities: [Certificate] { parts.nodeAuthorities(in: cluster.view.control) }

@@ -259,6 +259,7 @@ actor NodeRuntime {
     lifecycle.isStopping = true
     let written = await snapshots.serving?.snapshot.settings.proxy.terminationDrain
     let drain = wanted ?? written ?? .seconds(5)
+    ServiceManager.askForTimeToStop(drain: drain)
     let plan = DrainPlan(drain, from: .now)
     await gateways.leave()
     await workloads.leave(within: plan.workloads)

@@ -53,11 +53,11 @@ actor CertificateWatch: NodeComponent {
 
   /// Serves renewed certificate files without a change of the configuration.
   private nonisolated func watchFiles() async {
-    var seen: Set<FileStamp> = []
+    var seen: TLSFiles?
     await Reconciler().run(after: FileLimits.tlsFileInterval) {
-      let changed = proxy.changedTLSFiles
+      let changed = await proxy.changedTLSFiles()
       // Wait until the files stop changing, since a certificate and its key are not written at the same moment.
-      if !changed.isEmpty, changed == seen { await snapshots.refresh() }
+      if changed != nil, changed == seen { await snapshots.refresh() }
       seen = changed
       return .poll(FileLimits.tlsFileInterval)
     }
@@ -81,9 +81,9 @@ actor CertificateWatch: NodeComponent {
     var problems = await certificates().compactMap { held in
       held.note(at: now).map { Problem(held.state(at: now).isUsable ? .certificateExpiring : .certificateInvalid, $0) }
     }
-    problems += RevocationProblems.of(await snapshots.serving?.snapshot.gateways ?? [], at: now)
+    problems += RevocationProblems.of(await snapshots.serving?.snapshot.gateways ?? [], files: proxy.tlsFiles, at: now)
     // A CDN in front of the gateway may accept any name, so this is no error.
-    for finding in await snapshots.serving?.uncoveredHosts ?? [] {
+    for finding in await snapshots.serving?.uncoveredHosts(files: proxy.tlsFiles) ?? [] {
       problems.append(
         Problem(.certificateInvalid, "\(finding.object): \(finding.reason)", severity: .warning, remedy: finding.hint))
     }

@@ -5,7 +5,7 @@ import SnapshotModel
 
 /// Reports the revocation lists of gateways that refuse every client, or soon will.
 enum RevocationProblems {
-  static func of(_ listeners: [GatewayListener], at now: Int64) -> [Problem] {
+  static func of(_ listeners: [GatewayListener], files: TLSFiles, at now: Int64) -> [Problem] {
     var servers: [ServerTLS.Authorities: [String]] = [:]
     for listener in listeners {
       guard let tls = listener.role.terminated, tls.clientCertificate != .notAsked else { continue }
@@ -13,17 +13,19 @@ enum RevocationProblems {
         servers[source, default: []].append(listener.server)
       }
     }
-    return servers.compactMap { problem(of: $0.key, at: $0.value.min() ?? "", now: now) }.sorted { $0.text < $1.text }
+    return servers.compactMap { problem(of: $0.key, at: $0.value.min() ?? "", files: files, now: now) }.sorted {
+      $0.text < $1.text
+    }
   }
 
-  private static func problem(of source: ServerTLS.Authorities, at server: String, now: Int64) -> Problem? {
+  private static func problem(of source: ServerTLS.Authorities, at server: String, files: TLSFiles, now: Int64) -> Problem? {
     let subject: String = "the revocation list for clients of Gateway \(server)"
     let lists: [RevocationList]
     let remedy: String
     switch source {
     case .file(let path):
       // The proxy reports a file that it cannot use.
-      lists = (try? RevocationList.among(authorities: ConfiguredFile.pem(path))) ?? []
+      lists = (try? RevocationList.among(authorities: files.pem(path))) ?? []
       remedy = "put a current list into \(path)"
     case .material(let pem):
       guard let found = try? RevocationList.among(authorities: pem) else {

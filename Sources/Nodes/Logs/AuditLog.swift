@@ -23,7 +23,7 @@ final class AuditLog: AuditSink {
       line.add("not_written", missing)
       return line.written
     }
-    isFull = DiskProbe { [output] in output.isFull }
+    isFull = DiskProbe(hasOwnDescriptors: destination.isOfWriter) { [output] in output.isFull }
   }
 
   deinit { naming.stop() }

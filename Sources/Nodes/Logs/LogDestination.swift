@@ -1,5 +1,6 @@
 import Dispatch
 import Glibc
+import Networking
 import Primitives
 import Synchronization
 
@@ -11,14 +12,17 @@ final class LogDestination: Sendable {
   private static let closing = DispatchQueue(label: "closing logs")
 
   let name: String
+  /// Whether the file is open only in the writer's thread, since it lies on a file system of the user's choice.
+  let isOfWriter: Bool
   private let opening: @Sendable () -> Int32?
   private let opened: Mutex<Int32?>
   /// Whether the last line was only partly written.
   private let isCut: Atomic<Bool> = Atomic(false)
 
   /// - Parameter opening: opens the file. It is called before each write until it returns a descriptor.
-  init(name: String, descriptor: Int32? = nil, opening: @escaping @Sendable () -> Int32? = { nil }) {
+  init(name: String, descriptor: Int32? = nil, isOfWriter: Bool = false, opening: @escaping @Sendable () -> Int32? = { nil }) {
     self.name = name
+    self.isOfWriter = isOfWriter
     self.opening = opening
     opened = Mutex(descriptor)
   }
@@ -37,15 +41,43 @@ final class LogDestination: Sendable {
     self.init(name: path, descriptor: descriptor) { try? LogDestination.open(path, isOwn: isOwn, awaitsReader: true) }
   }
 
+  /// As `init(path:)`, for a log that the cluster file names. A file system that hangs delays the start only briefly.
+  static func named(_ path: String, orWarnIn log: NodeLog? = nil) throws(StartFailure) -> LogDestination {
+    let trial = BlockingCalls<String, Result<Bool, StartFailure>>(patience: LogLimits.stalledAfter, hasOwnDescriptors: true) {
+      path in Result { () throws(StartFailure) in try tryFile(at: path) }
+    }
+    switch trial.valuesAtStart(for: [path])[path] {
+    case .success(false): return try LogDestination(path: path, orWarnIn: log)
+    case .success(true), nil: break
+    case .failure(let error):
+      guard let log else { throw error }
+      log.warning("\(error); its lines are dropped until it can be opened")
+    }
+    return LogDestination(name: path, isOfWriter: true) { try? LogDestination.open(path, awaitsReader: true) }
+  }
+
+  /// Opens and closes a regular file. Returns false for anything else, since closing a FIFO would end its reader, and for a name
+  /// of one of the process's descriptors.
+  private static func tryFile(at path: String) throws(StartFailure) -> Bool {
+    var status = stat()
+    if path.hasPrefix("/dev/") || (stat(path, &status) == 0 && status.st_mode & S_IFMT != S_IFREG) { return false }
+    if let descriptor = try open(path, awaitsReader: false) { close(descriptor) }
+    return true
+  }
+
   deinit {
-    guard let descriptor, descriptor > STDERR_FILENO else { return }
+    guard !isOfWriter, let descriptor, descriptor > STDERR_FILENO else { return }
     Self.closing.async { close(descriptor) }
   }
 
   var descriptor: Int32? { opened.withLock { $0 } }
 
   /// The file's size in bytes; zero for standard output and standard error.
-  var size: Int { (descriptor ?? 0) > STDERR_FILENO ? Int(status.st_size) : 0 }
+  var size: Int {
+    guard isOfWriter else { return (descriptor ?? 0) > STDERR_FILENO ? Int(status.st_size) : 0 }
+    var named = stat()
+    return stat(name, &named) == 0 ? Int(named.st_size) : 0
+  }
 
   private var status: stat {
     var status = stat()

@@ -1,4 +1,3 @@
-import CLinux
 import Dispatch
 import Glibc
 import Networking
@@ -143,20 +142,9 @@ final class LogOutput: Sendable {
   // MARK: The writer
 
   private func startWriter() {
-    var thread = pthread_t()
-    let output = Unmanaged.passRetained(self)
-    guard pthread_create(&thread, nil, { LogOutput.main($0) }, output.toOpaque()) == 0 else {
-      // The next line tries to start the writer thread again.
-      state.withLock { $0.writer = .absent }
-      return output.release()
-    }
-    pthread_detach(thread)
-  }
-
-  private static func main(_ context: UnsafeMutableRawPointer?) -> UnsafeMutableRawPointer? {
-    cl_set_thread_name("mesh-log")
-    if let context { Unmanaged<LogOutput>.fromOpaque(context).takeRetainedValue().writeUntilIdle() }
-    return nil
+    if BlockingThread.start("mesh-log", hasOwnDescriptors: destination.isOfWriter, { self.writeUntilIdle() }) { return }
+    // The next line tries to start the writer thread again.
+    state.withLock { $0.writer = .absent }
   }
 
   private func writeUntilIdle() {
@@ -188,7 +176,9 @@ final class LogOutput: Sendable {
       if state.events.isEmpty, state.calls.isEmpty { state.writer = .waiting }
       return state.writer == .working
     }
-    if hasLines || wakeup.wait(timeout: .now() + LogLimits.writerIdleTime.inSeconds) == .success { return true }
+    // A file that only this thread has open would be closed with it.
+    let end: DispatchTime = destination.isOfWriter ? .distantFuture : .now() + LogLimits.writerIdleTime.inSeconds
+    if hasLines || wakeup.wait(timeout: end) == .success { return true }
     // Lines may have come just after the timeout. Their sender signals the semaphore, and that signal has to be consumed.
     let hasLateLines = state.withLock { state in
       if state.writer == .waiting { state.writer = .absent }

@@ -14,6 +14,8 @@ final class ApplicationMetricsReader: Sendable {
 
   /// The scrape failure already logged for each application.
   private let failures = Mutex<[WorkloadKey: String]>([:])
+  /// The size of each page that the last scrape could fetch.
+  private let sizes = Mutex<[WorkloadKey: Int]>([:])
   private let log: NodeLog
 
   init(log: NodeLog) { self.log = log }
@@ -26,7 +28,11 @@ final class ApplicationMetricsReader: Sendable {
 
   func read(_ workloads: LocalWorkloads, _ snapshots: SnapshotPublisher, on loop: EventLoop) async -> Answer {
     guard await snapshots.serving?.snapshot.settings.mergesApplicationMetrics ?? true else { return Answer() }
-    let pages = await workloads.metricsPages
+    // Pages that hung or were large go last, so that they use up neither the time nor the room of the others.
+    let lastSizes: [WorkloadKey: Int] = sizes.withLock { $0 }
+    let pages = await workloads.metricsPages.sorted { lastSizes[$0.workload] ?? .max < lastSizes[$1.workload] ?? .max }
+    var fetchedSizes: [WorkloadKey: Int] = [:]
+    defer { sizes.withLock { $0 = fetchedSizes } }
     guard !pages.isEmpty else { return Answer() }
     let deadline = EventLoop.monotonicNow() + MetricsLimits.applicationsTime
     var results: [(page: ScrapeTarget, result: Result<[ApplicationFamily], ReadingFailure>)] = []
@@ -46,7 +52,10 @@ final class ApplicationMetricsReader: Sendable {
       for await fetched in group {
         let index = fetched.key
         let answer = fetched.value
-        if case .success(let text) = answer { room -= text.count }
+        if case .success(let text) = answer {
+          room -= text.count
+          fetchedSizes[pages[index].workload] = text.count
+        }
         results.append((pages[index], answer.flatMap { Self.parse($0, of: pages[index]) }))
         fetchNext()
       }

@@ -21,7 +21,7 @@ extension ClusterFile {
     if !hasJoined { _ = try JoinSecret(path: joinSecretPath) }
     for case let log? in [accessLog, auditLog?.replacing("{node}", with: node.name.string)]
     where log != "off" && log != "stdout" {
-      _ = try LogDestination(path: resolved(log))
+      _ = try LogDestination.named(resolved(log))
     }
     if !predecessor.isFallingBack { try checkRoom(in: dataDirectory(of: node)) }
   }

@@ -248,4 +248,5 @@ def test_a_reload_keeps_the_check_and_applies_the_grants(host):
     assert "withdrawn" in host.ask(WEB, "workload", "withdraw", "web-v1")[1]
     host.configure(workloadUsers=[])
     host.command("node", "reload")
-    assert host.processes["web"].wait(30) == 1 and "needs a grant" in host.said("web")
+    eventually(lambda: "needs a grant" in host.said("web"), "run is refused")
+    assert host.processes["web"].poll() is None and "web-v1" not in host.command("workload", "list")

@@ -32,6 +32,8 @@ public enum TelemetryLimits {
   public static let labelValueBytesMax = 2_048
   /// The most labels on a sample scraped from an application. About a dozen is typical.
   static let applicationLabelsMax = 64
+  /// The most series of one application. Each gets four more labels, so a page of short lines would grow tenfold.
+  static let applicationSeriesMax: Int = 200_000
   /// Bytes of one client-supplied value in an access-log line before escaping; the rest is cut off.
   public static let accessLogFieldBytesMax = 4_096
   /// Bytes of an access-log format string.

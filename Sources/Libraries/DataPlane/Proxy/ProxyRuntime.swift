@@ -20,6 +20,7 @@ public final class ProxyRuntime: Sendable {
   public let peers: PeerTable
   public let portOwners = RemotePortOwners()
   private let filterStores = FilterStores()
+  private let fileReader = TLSFileReader()
   /// The number of timed-out queries that some worker has still not answered.
   private let overdueQuestions: Atomic<Int> = Atomic(0)
   private let book = Mutex(Book())
@@ -44,7 +45,8 @@ public final class ProxyRuntime: Sendable {
     resolver = try Resolver(state.options.nameServers.map { .listed($0) } ?? .ofThisHost)
     names = NameWatch(resolver)
     overload = OverloadManager(state.options.overload)
-    let first = ServingState(state, generation: 0)
+    let files: TLSFiles = fileReader.readAtStart(ServingState.tlsPaths(of: state.snapshot, after: nil))
+    let first = ServingState(state, files: files, generation: 0)
     book.withLock { $0.serving = first }
     let (missed, sink) = AsyncStream.makeStream(
       of: TokenRule.KeySource.self, bufferingPolicy: .bufferingNewest(ProxyLimits.missedKeySets))
@@ -82,10 +84,13 @@ public final class ProxyRuntime: Sendable {
   /// Returns when all workers serve it. A listener that cannot be opened is reported and does not stop the rest. Requests
   /// under way finish on the state they began with.
   public func publish(_ state: ProxyState) async -> PublishResult {
-    cl_use_signal_stack()
     let before = book.withLock { $0 }
-    // Outside the lock: it reads files and may take long, and the node's status must not wait for it.
-    let serving = ServingState(state, generation: before.generation + 1, after: before.serving)
+    let paths: Set<String> = ServingState.tlsPaths(of: state.snapshot, after: before.serving)
+    fileReader.forget(allBut: paths)
+    let files: TLSFiles = await fileReader.read(paths)
+    cl_use_signal_stack()
+    // Outside the lock: it may take long, and the node's status must not wait for it.
+    let serving = ServingState(state, files: files, generation: before.generation + 1, after: before.serving)
     let alreadyOpen = book.withLock { book in
       book.generation = serving.generation
       book.serving = serving
@@ -127,10 +132,14 @@ public final class ProxyRuntime: Sendable {
     book.withLock { $0.serving }?.tls.problems(hasSecret: hasSecret) ?? []
   }
 
-  /// The current stamps of the certificate, key and CRL files that have changed since they were read.
-  public var changedTLSFiles: Set<FileStamp> {
-    let read = book.withLock { $0.serving }?.tls.files ?? []
-    return Set(read.map { FileStamp(path: $0.path) }).subtracting(read)
+  /// The certificate, key and CRL files as they are served.
+  public var tlsFiles: TLSFiles { book.withLock { $0.serving }?.tls.files ?? TLSFiles() }
+
+  /// Those files as they are now, or nil if none has changed.
+  public func changedTLSFiles() async -> TLSFiles? {
+    let served: TLSFiles = tlsFiles
+    let present: TLSFiles = await fileReader.read(served.paths)
+    return present == served ? nil : present
   }
 
   /// A listener for which only some worker threads have a socket.

@@ -10,6 +10,13 @@ import WebAssembly
 
 /// Gets a module, perhaps packed, from its origin: a file, an HTTP server or an OCI registry.
 public struct ModuleFetcher: Sendable {
+  private static let files = BlockingCalls<String, Result<[UInt8], any Error>>(
+    patience: ModuleLimits.fileTime, hasOwnDescriptors: true
+  ) { path in
+    guard fileExists(path) else { return .failure(WasmError("there is no such file; put it on at least one node")) }
+    return Result { try ConfiguredFile.read(path, bytesMax: ModuleLimits.bytes) }
+  }
+
   private let client: HTTPClient
   private let allowlist: EgressAllowlist
   private let allowedHosts: Set<String>
@@ -28,8 +35,10 @@ public struct ModuleFetcher: Sendable {
   func fetch(_ source: ModuleSource) async throws -> [UInt8] {
     switch source.scheme {
     case "file":
-      guard fileExists(source.location) else { throw WasmError("there is no such file; put it on at least one node") }
-      return try ConfiguredFile.read(source.location, bytesMax: ModuleLimits.bytes)
+      guard let read = await Self.files.values(for: [source.location])[source.location] else {
+        throw WasmError("the file system of \(source.location) does not answer")
+      }
+      return try read.get()
     case "oci":
       var pull = ImagePull(try ImageReference(source.location), source, self)
       return try await pull.layer()

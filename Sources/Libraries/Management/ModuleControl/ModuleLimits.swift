@@ -23,6 +23,8 @@ enum ModuleLimits {
   static let peerPause: Duration = .milliseconds(200)
   /// The delay before a failed load is repeated.
   static let backoff = Backoff(from: .seconds(2), upTo: .seconds(60))
+  /// How long the reading of a module's file is waited for.
+  static let fileTime: Duration = .seconds(30)
   /// How long unused files stay for a rollback (Istio, `WASM_MODULE_EXPIRY`).
   static let unusedSeconds = 86_400
 }

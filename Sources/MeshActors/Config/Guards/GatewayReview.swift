@@ -132,7 +132,7 @@ struct GatewayReview {
         guard listener.role.terminated != old?.role.terminated || hosts(listener) != hosts(old),
           change.mayName(listener.keys.first?.namespace ?? "")
         else { return nil }
-        return listener.uncoveredHosts(readsFiles: false)
+        return listener.uncoveredHosts()
       }
     }.removingRepeats()
   }

@@ -159,7 +159,7 @@ public actor LocalWorkloads {
       throw error
     }
     guard entries[registration.key]?.token == token else {
-      throw MeshError(.cancelled, "the registration ended before it was complete")
+      throw MeshError(.unavailable, "the registration ended before it was complete")
     }
     let previousAddress = outboundAddresses.first { $0 == registration.outboundAddress }
     sink(.registered(outboundAddress: previousAddress ?? outboundAddresses[0], outboundPort: port))

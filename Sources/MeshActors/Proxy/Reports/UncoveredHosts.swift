@@ -10,12 +10,12 @@ extension GatewayListener {
 
   /// A warning about the hosts that its certificates do not name, so that clients refuse the handshake.
   ///
-  /// - Parameter readsFiles: whether to read certificates that are given as files. Only the gateway's own node has those files.
-  package func uncoveredHosts(readsFiles: Bool) -> Finding? {
+  /// - Parameter files: the certificates that are given as files. Only the gateway's own node has them.
+  package func uncoveredHosts(files: TLSFiles = TLSFiles()) -> Finding? {
     let chains = (role.terminated?.sources ?? []).compactMap { source -> [UInt8]? in
       switch source {
       case .material(let chain, _): chain
-      case .files(let path, _): readsFiles ? try? ConfiguredFile.pem(path) : nil
+      case .files(let path, _): try? files.pem(path)
       case .workload, .missing: nil
       }
     }

@@ -1,4 +1,5 @@
 import MeshObjects
+import Networking
 import Primitives
 import Problems
 import SnapshotModel
@@ -17,9 +18,9 @@ extension ServedSnapshot {
     findings.filter { $0.code == Finding.Code.referenceNotFound && [.spec / "servers", .spec / "listeners"].contains($0.path) }
   }
 
-  /// Findings for hosts that no certificate covers. Each access parses the certificates of all listeners.
-  public var uncoveredHosts: [Finding] {
-    snapshot.gateways.compactMap { $0.uncoveredHosts(readsFiles: true) }.removingRepeats()
+  /// Findings for hosts that no certificate covers. Each call parses the certificates of all listeners.
+  public func uncoveredHosts(files: TLSFiles) -> [Finding] {
+    snapshot.gateways.compactMap { $0.uncoveredHosts(files: files) }.removingRepeats()
   }
 
   /// The findings that prevent clients from reaching a gateway.

@@ -58,6 +58,10 @@ import Testing
     try await eventually("the command's child to end") { !Self.isRunning(child) }
   }
 
+  @Test func `a command that writes without end gets its verdict`() async throws {
+    #expect(try await probe(["yes"], within: .milliseconds(100)) == .unhealthy("the command took longer than 0.1 seconds"))
+  }
+
   /// Whether a process is there that is no zombie.
   private static func isRunning(_ pid: Int32) -> Bool {
     guard let file = fopen("/proc/\(pid)/stat", "r") else { return false }

@@ -21,7 +21,7 @@ import Testing
         var command = cl_command(
           program: places[0], arguments: arguments.baseAddress, environment: environment.baseAddress, directory: places[1],
           standard_output: ends[1], standard_error: ends[1], dies_with_parent: false)
-        return cl_spawn(&command)
+        return cl_spawn_as(&command, nil)
       }
     }
     close(ends[1])

@@ -74,6 +74,26 @@ func `what is no metric is refused with its line`(text: String, reason: String) 
   #expect { try families(text) } throws: { "\($0)".contains(reason) }
 }
 
+@Test(arguments: [
+  #"a{x="1",x="2"} 1"#, #"a{x:y="1"} 1"#, #"a{__name__="b"} 1"#, "a 1 -5", "a{", "<html>", #"good{y="2",z="",x="1"} 9"#,
+  "# TYPE good counter", "mesh_application_metrics_up 0",
+])
+func `a faulty line is dropped, and the others stay`(line: String) throws {
+  let good = "# TYPE good gauge\ngood{x=\"1\",y=\"2\"} 1\n"
+  #expect(try families(good + line + "\nlast 2") == families(good + "last 2"))
+}
+
+@Test func `a label is exported until its name is free`() throws {
+  let sample = try families(#"jobs{app="a",exported_app="b"} 1"#).first?.samples.first
+  #expect(sample?.labels.map(\.name) == ["exported_exported_app", "exported_app", "app", "pod"])
+}
+
+@Test func `odd names and texts give a page that OpenMetrics allows`() throws {
+  let text = Array("# HELP _total a\0\n# TYPE _total counter\n_total{x=\"".utf8) + [0xFF] + Array("\"} 1".utf8)
+  let page = Exposition.page([], applications: try ApplicationMetrics.families(in: text, identity: []), format: .openMetrics)
+  #expect(page == Array("# HELP _total a\\\\0\n# TYPE _total unknown\n_total{x=\"\u{FFFD}\"} 1\n# EOF\n".utf8))
+}
+
 @Test func `blank lines, carriage returns and a missing last line feed are read`() throws {
   #expect(try families("\r\n# TYPE a gauge\r\na 1\r\n\r\n  b 2").map(\.samples.count) == [1, 1])
   #expect(try families("") == [])

@@ -98,7 +98,7 @@ public struct HostRoots: Sendable, Equatable {
 
   static func realPath(of descriptor: Int32) -> String? {
     var buffer = [CChar](repeating: 0, count: Int(PATH_MAX))
-    let count = readlink("/proc/self/fd/\(descriptor)", &buffer, buffer.count)
+    let count = readlink("/proc/thread-self/fd/\(descriptor)", &buffer, buffer.count)
     return count > 0 ? String(decoding: buffer[..<count].map(UInt8.init(bitPattern:)), as: UTF8.self) : nil
   }
 }

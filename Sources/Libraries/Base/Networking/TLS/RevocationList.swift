@@ -44,8 +44,4 @@ public struct RevocationList: Sendable {
     let lists: [UInt8] = PEMText(pem).text(of: .revocationList)
     return lists.isEmpty ? [] : try parse(pem: lists)
   }
-
-  public static func load(_ path: String) throws(CertificateError) -> [RevocationList] {
-    try parse(pem: ConfiguredFile.pem(path))
-  }
 }

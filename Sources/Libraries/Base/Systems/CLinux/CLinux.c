@@ -224,6 +224,8 @@ void cl_end_process(int status) {
   _exit(status);
 }
 
+void cl_leave_descriptors(void) { close_range(3, ~0u, CLOSE_RANGE_UNSHARE); }
+
 int cl_open_directory(const char *path) { return result(open(path, O_PATH | O_DIRECTORY | O_CLOEXEC)); }
 
 // After fork only async-signal-safe calls are allowed: the other threads, and any lock they held, are gone.
@@ -248,13 +250,18 @@ static void run_child(const cl_command *command, const cl_user *user, bool foreg
     if (prctl(PR_SET_PDEATHSIG, SIGKILL) < 0) goto failed;
     if (getppid() != parent) _exit(127);  // it died before the line above
   }
-  if (command->directory && chdir(command->directory) < 0) goto failed;
   // Duplicated out of 0–2 first, so that neither dup2 closes what the other needs.
   int output = command->standard_output < 0 ? -1 : fcntl(command->standard_output, F_DUPFD_CLOEXEC, 3);
   int error = command->standard_error < 0 ? -1 : fcntl(command->standard_error, F_DUPFD_CLOEXEC, 3);
   if (command->standard_output >= 0 && (output < 0 || dup2(output, 1) < 0)) goto failed;
   if (command->standard_error >= 0 && (error < 0 || dup2(error, 2) < 0)) goto failed;
-  if (!foreground && close_range(3, ~0u, CLOSE_RANGE_CLOEXEC) < 0 && errno != ENOSYS && errno != EINVAL) goto failed;
+  // The last two steps may hang on a file system, so the parent's sockets and locks are closed first, and not only by exec.
+  if (!foreground) {
+    if (report != 3 && dup3(report, 3, O_CLOEXEC) < 0) goto failed;
+    report = 3;
+    if (close_range(4, ~0u, 0) < 0 && errno != ENOSYS && errno != EINVAL) goto failed;
+  }
+  if (command->directory && chdir(command->directory) < 0) goto failed;
   execvpe(command->program, command->arguments, command->environment);
 failed:;
   int code = errno;
@@ -263,34 +270,45 @@ failed:;
   _exit(127);
 }
 
-static pid_t spawn(const cl_command *command, const cl_user *user, bool foreground) {
+static pid_t begin_child(const cl_command *command, const cl_user *user, bool foreground, int *failure) {
   int report[2];
   if (pipe2(report, O_CLOEXEC) < 0) return -errno;
   sigset_t all, before;
   sigfillset(&all);
   pthread_sigmask(SIG_SETMASK, &all, &before);  // no handler of ours runs in the child
   pid_t parent = getpid();
-  pid_t child = fork();
+  pid_t child = result(fork());
   if (child == 0) run_child(command, user, foreground, parent, report[1]);
-  int code = child < 0 ? errno : 0;
   pthread_sigmask(SIG_SETMASK, &before, NULL);
   close(report[1]);
-  if (child > 0) {
-    ssize_t got;
-    do got = read(report[0], &code, sizeof code);
-    while (got < 0 && errno == EINTR);
-    if (got == sizeof code) {
-      while (waitpid(child, NULL, 0) < 0 && errno == EINTR) {
-      }
-    } else {
-      code = 0;
-    }
-  }
-  close(report[0]);
-  return code ? -code : child;
+  if (child < 0) close(report[0]);
+  else *failure = report[0];
+  return child;
 }
 
-pid_t cl_spawn(const cl_command *command) { return spawn(command, NULL, false); }
+static pid_t spawn(const cl_command *command, const cl_user *user, bool foreground) {
+  int failure = -1, code = 0;
+  pid_t child = begin_child(command, user, foreground, &failure);
+  if (child < 0) return child;
+  ssize_t got;
+  do got = read(failure, &code, sizeof code);
+  while (got < 0 && errno == EINTR);
+  close(failure);
+  if (got != sizeof code) return child;
+  while (waitpid(child, NULL, 0) < 0 && errno == EINTR) {
+  }
+  return -code;
+}
+
+pid_t cl_begin_spawn(const cl_command *command, const cl_user *user, int *failure) {
+  pid_t child = begin_child(command, user, false, failure);
+  if (child < 0) return child;
+  // The caller may signal the group before the child has run.
+  setpgid(child, child);
+  fcntl(*failure, F_SETFL, O_NONBLOCK);
+  return child;
+}
+
 pid_t cl_spawn_as(const cl_command *command, const cl_user *user) { return spawn(command, user, false); }
 pid_t cl_spawn_in_foreground(const cl_command *command, const cl_user *user) { return spawn(command, user, true); }
 

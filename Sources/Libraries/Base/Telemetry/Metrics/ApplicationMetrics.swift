@@ -31,7 +31,7 @@ public struct ApplicationFamily: Hashable, Sendable {
   /// The metric type that this name permits. OpenMetrics requires a counter's samples to end in `_total`.
   func type(isOpenMetrics: Bool) -> String {
     guard isOpenMetrics else { return type.rawValue }
-    let isMisnamedCounter = type == .counter && !name.hasSuffix("_total")
+    let isMisnamedCounter = type == .counter && (!name.hasSuffix("_total") || name == "_total")
     return type == .untyped || isMisnamedCounter ? "unknown" : type.rawValue
   }
 
@@ -59,18 +59,27 @@ public struct ApplicationMetricsError: Error, Hashable, Sendable, CustomStringCo
 }
 
 /// Reads Prometheus' text format 0.0.4 as applications write it.
+///
+/// Prometheus rejects a whole page for one faulty line, so such lines are dropped, and so is a series that comes again.
 public struct ApplicationMetrics {
+  /// The labels that Prometheus makes of a metric's name, type and unit.
+  private static let reservedLabels: Set<String> = ["__name__", "__type__", "__unit__"]
+
   private var families: [ApplicationFamily] = []
   private var index: [String: Int] = [:]
+  private var typed: Set<String> = []
+  private var series: Set<[UInt8]> = []
   private let identity: [ApplicationFamily.Label]
 
   /// - Parameter identity: labels to add to every sample. An application's own label of the same name is renamed `exported_…`, as
   ///   in Prometheus.
+  /// - Throws: if the text has faulty lines and no sample, or too many series.
   public static func families(
     in text: [UInt8], identity: [ApplicationFamily.Label]
   ) throws(ApplicationMetricsError) -> [ApplicationFamily] {
     var reader = Self(identity)
     var number = 0
+    var firstFault: ApplicationMetricsError?
     var rest = text[...]
     while !rest.isEmpty {
       number += 1
@@ -78,9 +87,13 @@ public struct ApplicationMetrics {
       var line = TextLine(rest[..<end])
       rest = rest[min(end + 1, rest.endIndex)...]
       do throws(ReadingError) { try reader.read(&line) } catch {
-        throw ApplicationMetricsError(line: number, reason: error.reason)
+        firstFault = firstFault ?? ApplicationMetricsError(line: number, reason: error.reason)
+      }
+      guard max(reader.series.count, reader.families.count) <= TelemetryLimits.applicationSeriesMax else {
+        throw ApplicationMetricsError(line: number, reason: "more than \(TelemetryLimits.applicationSeriesMax) series")
       }
     }
+    if let firstFault, reader.series.isEmpty { throw firstFault }
     return reader.families.filter { !$0.samples.isEmpty }
   }
 
@@ -96,14 +109,30 @@ public struct ApplicationMetrics {
     guard let value = Double(line.word()) else { throw ReadingError("no value after \(name)") }
     line.skipBlanks()
     let written = line.word()
-    let time = Int64(written)
+    // Prometheus reads no sign there.
+    let time = Int64(written).flatMap { $0 < 0 ? nil : $0 }
     // OpenMetrics' exemplars begin with a number sign.
     guard time != nil || written.isEmpty || written == "#" else {
       throw ReadingError("no timestamp after the value of \(name)")
     }
+    let isNodesOwn: Bool = name == Metric.catalogue.meshApplicationMetricsUp.name && labels.allSatisfy(\.value.isEmpty)
+    guard !isNodesOwn, series.insert(Self.key(name, labels)).inserted else { return }
     let place = family(of: name)
     families[place].samples.append(
-      ApplicationFamily.Sample(name: name, labels: labels, value: value, unixMilliseconds: time))
+      ApplicationFamily.Sample(name: name, labels: labels + identity, value: value, unixMilliseconds: time))
+  }
+
+  /// Identifies a series as Prometheus does, for which labels have no order, and an empty one is absent.
+  private static func key(_ name: String, _ labels: [ApplicationFamily.Label]) -> [UInt8] {
+    var key: [UInt8] = Array(name.utf8)
+    for label in labels.sorted(by: { $0.name < $1.name }) where !label.value.isEmpty {
+      // UTF-8 never has this byte.
+      key.append(0xFF)
+      key.append(contentsOf: label.name.utf8)
+      key.append(ASCII.equals)
+      key.append(contentsOf: label.value.utf8)
+    }
+    return key
   }
 
   /// Parses a `HELP` or `TYPE` line, and ignores other comments.
@@ -116,7 +145,7 @@ public struct ApplicationMetrics {
     let place = place(named: name)
     if word == "HELP" {
       families[place].help = line.rest
-    } else {
+    } else if typed.insert(name).inserted {
       families[place].type = ApplicationFamily.Kind(rawValue: line.word()) ?? .untyped
     }
   }
@@ -146,19 +175,28 @@ public struct ApplicationMetrics {
         line.skipBlanks()
         if line.skip(ASCII.rightBrace) { break }
         guard let name = line.name() else { throw ReadingError("no label's name") }
+        guard !name.utf8.contains(ASCII.colon), !Self.reservedLabels.contains(name) else {
+          throw ReadingError("no label may be named \(name)")
+        }
+        guard !labels.contains(where: { $0.name == name }) else { throw ReadingError("the label \(name) comes twice") }
         line.skipBlanks()
         guard line.skip(ASCII.equals) else { throw ReadingError("no '=' after the label \(name)") }
         line.skipBlanks()
         guard let value = line.quoted() else { throw ReadingError("the value of the label \(name) is not in quotes") }
         guard labels.count < TelemetryLimits.applicationLabelsMax else { throw ReadingError("too many labels") }
-        labels.append(ApplicationFamily.Label(identity.contains { $0.name == name } ? "exported_\(name)" : name, value))
+        labels.append(ApplicationFamily.Label(name, value))
         line.skipBlanks()
         guard line.skip(ASCII.comma) || line.isAt(ASCII.rightBrace) else {
           throw ReadingError("no ',' or '}' after the label \(name)")
         }
       }
     }
-    return labels + identity
+    for place in labels.indices where identity.contains(where: { $0.name == labels[place].name }) {
+      var name: String = labels[place].name
+      repeat { name = "exported_" + name } while labels.contains { $0.name == name }
+      labels[place].name = name
+    }
+    return labels
   }
 }
 
@@ -204,7 +242,7 @@ private struct TextLine {
     guard skip(ASCII.quote) else { return nil }
     var value: [UInt8] = []
     while let byte = bytes.popFirst() {
-      if byte == ASCII.quote { return Exposition.shown(String(decoding: value, as: UTF8.self)) }
+      if byte == ASCII.quote { return Self.shown(value) }
       guard byte == ASCII.backslash else {
         value.append(byte)
         continue
@@ -226,6 +264,11 @@ private struct TextLine {
         text.append(byte)
       }
     }
-    return Exposition.shown(String(decoding: text, as: UTF8.self))
+    return text.allSatisfy { $0 == ASCII.space } ? "" : Self.shown(text)
+  }
+
+  /// The text as the page will have it, so that series which look the same there are known to be the same.
+  private static func shown(_ bytes: [UInt8]) -> String {
+    Exposition.shown(TextExposition.withoutControls(String(decoding: bytes, as: UTF8.self)))
   }
 }

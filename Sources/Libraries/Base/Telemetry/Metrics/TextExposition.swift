@@ -165,13 +165,15 @@ struct TextExposition {
     return text
   }
 
+  /// The format has no escape for control characters, and the page is read in terminals, too.
+  static func withoutControls(_ text: String) -> String {
+    guard text.utf8.contains(where: { $0 < ASCII.space || $0 >= ASCII.delete }) else { return text }
+    return text.unicodeScalars.map { $0.steersTerminals && $0 != "\n" ? $0.escaped(asASCII: true) : String($0) }.joined()
+  }
+
   private mutating func appendLabel(_ name: String, _ value: String, isFirst: Bool) {
     var name = name
-    var value = value
-    // The format has no escape for control characters, and the page is read in terminals, too.
-    if value.utf8.contains(where: { $0 < ASCII.space || $0 >= ASCII.delete }) {
-      value = value.unicodeScalars.map { $0.steersTerminals && $0 != "\n" ? $0.escaped(asASCII: true) : String($0) }.joined()
-    }
+    var value = Self.withoutControls(value)
     name.withUTF8 { name in
       value.withUTF8 { value in
         out.append(atMost: name.count + 2 * value.count + 4) { label in

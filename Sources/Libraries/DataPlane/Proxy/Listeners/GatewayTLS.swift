@@ -39,8 +39,7 @@ struct GatewayContexts: Sendable {
     /// Part of the key because several gateways may serve one server, and the context must identify the listener.
     var place: GatewayBinding?
     var protocols: [String]
-    /// The stamps of the named files when they were read.
-    var files: [FileStamp]
+    var files: [TLSFiles.File?]
     /// The workload's own certificate, if the server presents it. It rotates without any configuration change.
     var own: Own?
 
@@ -80,10 +79,22 @@ struct GatewayContexts: Sendable {
   /// Errors in file-based TLS settings, by `GatewayListener.server`. The compiler reports errors in Secrets.
   private(set) var fileFailures: [String: TLSError] = [:]
 
-  /// The stamps of the TLS files at the time they were read.
-  var files: Set<FileStamp> { Set(contexts.keys.lazy.flatMap(\.files)) }
+  private let files: TLSFiles
 
-  init(_ snapshot: MeshSnapshot, workloads: [ProxyIdentities.Workload?], after old: GatewayContexts?) {
+  /// The files that the snapshot's servers name.
+  static func paths(of snapshot: MeshSnapshot) -> Set<String> {
+    var paths: Set<String> = []
+    for listener in snapshot.gateways { paths.formUnion(listener.role.terminated?.files ?? []) }
+    for local in snapshot.localWorkloads {
+      for listener in local.listeners {
+        if case .inbound(_, _, let tls?) = listener.role { paths.formUnion(tls.files) }
+      }
+    }
+    return paths
+  }
+
+  init(_ snapshot: MeshSnapshot, workloads: [ProxyIdentities.Workload?], files: TLSFiles, after old: GatewayContexts?) {
+    self.files = files
     var terminating: [GatewayBinding: [(index: Int, context: TLSContext?)]] = [:]
     for (index, listener) in snapshot.gateways.enumerated() {
       ports[listener.place, default: GatewayPort()].add(index, listener)
@@ -130,8 +141,8 @@ struct GatewayContexts: Sendable {
   ) -> TLSContext? {
     let shown = tls.sources.contains(.workload) ? own.map { Own(context: $0.server) } : nil
     let key = Key(
-      tls: tls, server: server, place: place, protocols: protocols, files: tls.files.map { FileStamp(path: $0) }, own: shown)
-    let made = old?.contexts[key] ?? Self.make(tls, protocols, own)
+      tls: tls, server: server, place: place, protocols: protocols, files: tls.files.map { files[$0] }, own: shown)
+    let made = old?.contexts[key] ?? Self.make(tls, protocols, own, files)
     contexts[key] = made
     if case .failure(let error) = made, !key.files.isEmpty { fileFailures[server] = error }
     return try? made.get()
@@ -158,7 +169,7 @@ struct GatewayContexts: Sendable {
   }
 
   private static func make(
-    _ tls: ServerTLS, _ protocols: [String], _ own: ProxyIdentities.Workload?
+    _ tls: ServerTLS, _ protocols: [String], _ own: ProxyIdentities.Workload?, _ files: TLSFiles
   ) -> Result<TLSContext, TLSError> {
     do {
       if tls.sources == [.workload] {
@@ -169,13 +180,13 @@ struct GatewayContexts: Sendable {
           try .server(
             identity: own.server.identity, trust: own.server.trust, protocols: protocols, minimum: .tls12, options: options))
       }
-      let identities = try tls.sources.map { try identity($0) }
+      let identities = try tls.sources.map { try identity($0, files) }
       var options = TLSOptions(maximum: tls.maximum == .tls12 ? .tls12 : .tls13, cipherSuites: tls.cipherSuites)
       options.otherIdentities = Array(identities.dropFirst())
       options.curves = tls.curves
-      let authorities: [UInt8]? = tls.clientCertificate == .notAsked ? nil : try tls.authorities.map(text)
+      let authorities: [UInt8]? = tls.clientCertificate == .notAsked ? nil : try tls.authorities.map { try text(of: $0, files) }
       options.revocations = try RevocationList.among(authorities: authorities ?? [])
-      if let separate = tls.revocations { options.revocations += try RevocationList.parse(pem: text(of: separate)) }
+      if let separate = tls.revocations { options.revocations += try RevocationList.parse(pem: text(of: separate, files)) }
       // Disable resumption if unverified clients are accepted, as sessions do not record verification. Changed rules, CAs or CRLs
       // create a new context, which resumes no earlier session.
       options.resumesSessions = !tls.acceptsUnverified
@@ -188,11 +199,11 @@ struct GatewayContexts: Sendable {
     }
   }
 
-  private static func identity(_ source: ServerTLS.Source) throws -> TLSIdentity {
+  private static func identity(_ source: ServerTLS.Source, _ files: TLSFiles) throws -> TLSIdentity {
     switch source {
     case .files(let certificate, let key):
       try TLSIdentity(
-        chain: Certificate.parse(pem: ConfiguredFile.pem(certificate)), key: PrivateKey(pem: ConfiguredFile.pem(key)))
+        chain: Certificate.parse(pem: files.pem(certificate)), key: PrivateKey(pem: files.pem(key)))
     case .material(let certificate, let key):
       try TLSIdentity(chain: Certificate.parse(pem: certificate), key: PrivateKey(pem: key))
     case .workload: throw TLSError.configuration("the workload's certificate stands alone")
@@ -200,9 +211,9 @@ struct GatewayContexts: Sendable {
     }
   }
 
-  private static func text(of source: ServerTLS.Authorities) throws -> [UInt8] {
+  private static func text(of source: ServerTLS.Authorities, _ files: TLSFiles) throws -> [UInt8] {
     switch source {
-    case .file(let path): try ConfiguredFile.pem(path)
+    case .file(let path): try files.pem(path)
     case .material(let pem): pem
     }
   }

@@ -88,8 +88,8 @@ struct TLSMaterial: Sendable {
   let clients: [TLSContext?]
   /// The TLS origination contexts, by the DestinationRule's `tls`. A failure is cached until the next state.
   private let originations: [Origination: Result<TLSContext, TLSError>]
-  /// The inputs of the origination contexts: their files, and the mesh-wide TLS defaults.
-  private let stamps: [UpstreamTLS: [FileStamp]]
+  /// The files from which the TLS contexts were built.
+  let files: TLSFiles
   private let defaults: TLSDefaults
 
   private struct Origination: Hashable {
@@ -105,7 +105,7 @@ struct TLSMaterial: Sendable {
   /// - Parameter old: what was made for the state before, to be kept where nothing has changed.
   init(
     _ snapshot: MeshSnapshot, _ identities: ProxyIdentities, inboundNames: [(key: [UInt8], value: Int)],
-    upstream: Set<UpstreamTLS>, after old: TLSMaterial?
+    upstream: Set<UpstreamTLS>, files: TLSFiles, after old: TLSMaterial?
   ) {
     let own = snapshot.localWorkloads.map { local in
       snapshot.workloads.indices.contains(local.workload)
@@ -123,21 +123,19 @@ struct TLSMaterial: Sendable {
     let isSame = old?.inboundServers.elementsEqual(servers) { $0.key == $1.key && $0.value === $1.value } ?? false
     inbound = isSame ? old?.inbound : Self.inboundContext(servers, inboundTickets)
     inboundServers = servers
-    gatewayContexts = GatewayContexts(snapshot, workloads: own, after: old?.gatewayContexts)
+    gatewayContexts = GatewayContexts(snapshot, workloads: own, files: files, after: old?.gatewayContexts)
     var originations: [Origination: Result<TLSContext, TLSError>] = [:]
-    var stamps: [UpstreamTLS: [FileStamp]] = [:]
     let defaults = snapshot.settings.tlsDefaults
     for tls in upstream {
-      let files = tls.files.map { FileStamp(path: $0) }
-      stamps[tls] = files
+      let isUnchanged: Bool = old?.defaults == defaults && tls.files.allSatisfy { old?.files[$0] == files[$0] }
       for content in TLSContent.allCases {
         let key = Origination(tls: tls, content: content)
-        let isUnchanged: Bool = old?.stamps[tls] == files && old?.defaults == defaults
-        originations[key] = isUnchanged ? old?.originations[key] : Self.origination(tls, protocols: content.protocols, defaults)
+        originations[key] =
+          (isUnchanged ? old?.originations[key] : nil) ?? Self.origination(tls, protocols: content.protocols, defaults, files)
       }
     }
     self.originations = originations
-    self.stamps = stamps
+    self.files = files
     self.defaults = defaults
   }
 
@@ -148,9 +146,6 @@ struct TLSMaterial: Sendable {
 
   /// The TLS context of the workload with this mesh server name, regardless of the SNI that the client sends.
   func inbound(named name: [UInt8]) -> TLSContext? { inboundServers.first { $0.key == name }?.value }
-
-  /// The files from which the TLS contexts were built.
-  var files: Set<FileStamp> { gatewayContexts.files.union(stamps.values.joined()) }
 
   /// Why the files that Gateways, Sidecars and DestinationRules name cannot be used.
   func problems(hasSecret: (Substring) -> Bool) -> [String] {
@@ -182,22 +177,23 @@ struct TLSMaterial: Sendable {
   }
 
   private static func origination(
-    _ tls: UpstreamTLS, protocols: [String], _ defaults: TLSDefaults
+    _ tls: UpstreamTLS, protocols: [String], _ defaults: TLSDefaults, _ files: TLSFiles
   ) -> Result<TLSContext, TLSError>? {
     switch tls {
     case .automatic, .disabled, .istioMutual: nil
     case .simple(_, _, let authorities, let insecure, let revocations):
-      client(nil, authorities, insecure: insecure, revocations, protocols, defaults)
+      client(nil, authorities, insecure: insecure, revocations, protocols, defaults, files)
     case .mutual(_, _, let authorities, let certificate, let key, let insecure, let revocations):
       client(
-        Result { try clientIdentity(certificate, key) }, authorities, insecure: insecure, revocations, protocols, defaults)
+        Result { try clientIdentity(certificate, key, files) }, authorities, insecure: insecure, revocations, protocols,
+        defaults, files)
     }
   }
 
-  private static func clientIdentity(_ certificate: String, _ key: String) throws -> TLSIdentity {
+  private static func clientIdentity(_ certificate: String, _ key: String, _ files: TLSFiles) throws -> TLSIdentity {
     guard PEMText.isInline(certificate) else {
       return try TLSIdentity(
-        chain: Certificate.parse(pem: ConfiguredFile.pem(certificate)), key: PrivateKey(pem: ConfiguredFile.pem(key)))
+        chain: Certificate.parse(pem: files.pem(certificate)), key: PrivateKey(pem: files.pem(key)))
     }
     return try TLSIdentity(chain: Certificate.parse(pem: Array(certificate.utf8)), key: PrivateKey(pem: Array(key.utf8)))
   }
@@ -205,15 +201,15 @@ struct TLSMaterial: Sendable {
   /// - Parameter authorities: a file's path, or the PEM of a Secret or a ConfigMap; nil for the system's CAs.
   private static func client(
     _ identity: Result<TLSIdentity, any Error>?, _ authorities: String?, insecure: Bool, _ revocations: String?,
-    _ protocols: [String], _ defaults: TLSDefaults
+    _ protocols: [String], _ defaults: TLSDefaults, _ files: TLSFiles
   ) -> Result<TLSContext, TLSError> {
     do {
       var options = TLSOptions(cipherSuites: defaults.cipherSuites)
       options.curves = defaults.curves
-      options.revocations = try revocations.map { try RevocationList.load($0) } ?? []
+      options.revocations = try revocations.map { try RevocationList.parse(pem: files.pem($0)) } ?? []
       var trust: TLSTrust = insecure ? .nobody : .system
       if let authorities, !insecure {
-        let pem: [UInt8] = PEMText.isInline(authorities) ? Array(authorities.utf8) : try ConfiguredFile.pem(authorities)
+        let pem: [UInt8] = PEMText.isInline(authorities) ? Array(authorities.utf8) : try files.pem(authorities)
         trust = .authorities(try Certificate.parse(pem: pem))
         options.revocations += try RevocationList.among(authorities: pem)
       }

@@ -82,7 +82,10 @@ final class ServingState: Sendable {
   private let localByWorkload: [WorkloadIndex: Int]
 
   /// - Parameter old: the previous state. The counts of the clusters, applications and workloads that remain are carried over.
-  init(_ state: ProxyState, generation: UInt64, after old: ServingState? = nil, now: Instant = EventLoop.monotonicNow()) {
+  init(
+    _ state: ProxyState, files: TLSFiles, generation: UInt64, after old: ServingState? = nil,
+    now: Instant = EventLoop.monotonicNow()
+  ) {
     snapshot = state.snapshot
     let isNext = old.map { state.snapshot.changes?.follows($0.snapshot.changes) ?? false } ?? false
     let changed = isNext ? state.snapshot.changes?.clusters : nil
@@ -150,8 +153,18 @@ final class ServingState: Sendable {
     outsideSource = old.map { $0.outsideSource &- (targets.isWithin($0.inboundTargets) && !beginsToGuard ? 0 : 1) } ?? -2
     fence = LocalEndpointFence(state.snapshot, state.confinement)
     tls = TLSMaterial(
-      state.snapshot, state.identities, inboundNames: inboundTargets.names, upstream: upstreamTLS, after: old?.tls)
+      state.snapshot, state.identities, inboundNames: inboundTargets.names, upstream: upstreamTLS, files: files, after: old?.tls
+    )
     localByWorkload = byWorkload
+  }
+
+  /// The files from which the TLS contexts of a snapshot are made.
+  static func tlsPaths(of snapshot: MeshSnapshot, after old: ServingState?) -> Set<String> {
+    let isNext: Bool = old.map { snapshot.changes?.follows($0.snapshot.changes) ?? false } ?? false
+    let upstream: [String] = upstreamTLS(snapshot, after: old, changed: isNext ? snapshot.changes?.clusters : nil).flatMap(
+      \.files)
+    return GatewayContexts.paths(of: snapshot)
+      .union(upstream.filter { !PEMText.isInline($0) && !$0.hasPrefix(UpstreamTLS.missingCredential) })
   }
 
   /// The activity of each local workload. One that `old` has too keeps its activity.

@@ -13,6 +13,7 @@ struct AnalysisSource {
   let cluster: ClusterRuntime
   let settings: NodeSettings
   let snapshots: SnapshotPublisher
+  let tlsFiles: TLSFiles
   let features: ServedFeatures
   let clock: WallClock
   let configurationReader: ConfigurationReader
@@ -36,7 +37,8 @@ struct AnalysisSource {
   /// Returns the facts about the objects that only a running node knows.
   func facts() async -> LiveConfiguration {
     // Analyzers find the conflicts among Istio's Gateways by themselves.
-    let ofLocalGateways: [Finding] = await snapshots.serving.map { $0.unservedListeners + $0.uncoveredHosts } ?? []
+    let ofLocalGateways: [Finding] =
+      await snapshots.serving.map { $0.unservedListeners + $0.uncoveredHosts(files: tlsFiles) } ?? []
     let displacements: [Finding] = await configurationReader.gatewayStatus()?.displacements ?? []
     let notInForce = features.confinement.feed.findings + (ofLocalGateways + displacements).removingRepeats()
     // Only the node has the Secrets that decide whether a login can work.

@@ -28,6 +28,10 @@ public struct AdminServer: Sendable {
 
   /// - Parameter permissions: the rights of the client.
   public func answer(_ request: HTTPRequest, _ exchange: HTTPExchange, permissions: Set<AdminPermission>) async {
+    // Grants, refusals and changes need the client's name. What an administrator only reads does not.
+    if request.method != "GET" || !permissions.contains(.administer), let peer = exchange.peer {
+      await AuditedClient(peer).lookUpNames()
+    }
     do {
       let handler = try handler(for: request, from: exchange.peer, permissions)
       let call = AdminCall(node: (), request: request, exchange: exchange, permissions: permissions)

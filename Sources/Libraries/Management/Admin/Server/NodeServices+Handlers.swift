@@ -4,6 +4,7 @@ import FeatureSupport
 import MeshActors
 import Networking
 import Primitives
+import Proxy
 import ReleaseControl
 import SnapshotModel
 import TrialControl
@@ -14,7 +15,7 @@ extension NodeServices {
 
   var analysisSource: AnalysisSource {
     AnalysisSource(
-      cluster: cluster, settings: settings, snapshots: snapshots, features: features, clock: clock,
+      cluster: cluster, settings: settings, snapshots: snapshots, tlsFiles: proxy.tlsFiles, features: features, clock: clock,
       configurationReader: configurationReader, nodeInspection: nodeInspection, teamNamespaces: teamNamespaces)
   }
 

@@ -39,15 +39,8 @@ package struct AuditedClient: Sendable {
   }
 
   /// Returns the numeric id if the host knows no name for the user.
-  package static func name(of user: uid_t) -> String {
-    var entry = passwd()
-    var found: UnsafeMutablePointer<passwd>?
-    var texts = [CChar](repeating: 0, count: 16 * 1024)
-    return texts.withUnsafeMutableBufferPointer { buffer in
-      guard let start = buffer.baseAddress, getpwuid_r(user, &entry, start, buffer.count, &found) == 0, found != nil,
-        let name = entry.pw_name
-      else { return "\(user)" }
-      return String(cString: name)
-    }
-  }
+  package static func name(of user: uid_t) -> String { UserNames.name(of: user) }
+
+  /// Looks up this client's names off the loops, so that using them does not wait.
+  package func lookUpNames() async { await UserNames.refresh(Set([credentials.user, login ?? credentials.user])) }
 }

@@ -8,6 +8,9 @@ final class RegistrationConnection {
   /// (`LocalWorkloads.Timing.homecoming`).
   private static let retryInterval: Duration = .milliseconds(250)
 
+  /// A refusal rarely ends soon, and the node may log each.
+  private static let intervalAfterRefusal: Duration = .seconds(1)
+
   let client: AdminClient
   var request: WorkloadRequest
   /// Whether the account is still to be chosen, which takes an answer of the node.
@@ -49,6 +52,12 @@ final class RegistrationConnection {
   func close() {
     stream = nil
     nextAttempt = .now
+  }
+
+  /// Ends the registration after an error, and delays the next attempt.
+  func pause() {
+    stream = nil
+    nextAttempt = .now + Self.intervalAfterRefusal
   }
 
   /// The events that have arrived. Throws the node's refusal, unless the node is only starting or stopping.

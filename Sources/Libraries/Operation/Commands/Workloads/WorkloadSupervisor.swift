@@ -20,6 +20,8 @@ final class WorkloadSupervisor {
   private var isRestarting = false
   private var stopDeadline: ContinuousClock.Instant?
   private var saidNodeIsAway = false
+  /// The error that was last reported since the last registration.
+  private var saidError: String?
   /// Set while the first health checks fail.
   private var listenerSearch: ListenerSearch?
   /// Set if the workload has its own xDS data plane.
@@ -79,8 +81,7 @@ final class WorkloadSupervisor {
         stopDeadline = nil
       }
       try container?.update(connection)
-      if connection.isDue && !stopping { try register() }
-      for event in try connection.events() { try handle(event) }
+      for event in try keepRegistered() { try handle(event) }
       try maintainDataPlane()
       tellOfOtherPort()
       let awaitsDataPlane = xds != nil && child == nil && !command.isEmpty
@@ -104,6 +105,21 @@ final class WorkloadSupervisor {
     }
     Terminal.errorLine("\(registration.workload) on \(registration.node): \(advice)")
     listenerSearch = nil
+  }
+
+  /// Returns the node's events. Once the application runs, no error ends it: the registration is repeated.
+  private func keepRegistered() throws -> [WorkloadEventLine] {
+    do {
+      if connection.isDue && !stopping { try register() }
+      return try connection.events()
+    } catch {
+      guard child != nil || (command.isEmpty && registration != nil) else { throw error }
+      connection.pause()
+      let text: String = "\(error)"
+      if text != saidError { Terminal.errorLine("\(request.service) keeps running, and will try to register again: \(text)") }
+      saidError = text
+      return []
+    }
   }
 
   private func register() throws {
@@ -137,6 +153,7 @@ final class WorkloadSupervisor {
     Terminal.errorLine("\(event.workload) on \(event.node): \(event.event)\(event.detail.isEmpty ? "" : ", \(event.detail)")")
     listenerSearch = event.isCheckFailing == true && request.port != 0 ? ListenerSearch() : nil
     guard event.event == "registered" else { return }
+    saidError = nil
     let formerProxy = outboundProxy
     outboundProxy = Self.outboundProxy(event)
     if child == nil {

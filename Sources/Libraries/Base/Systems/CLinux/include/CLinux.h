@@ -94,6 +94,9 @@ int cl_terminal_rows(int fd);
 /// Ends the process without the handlers and destructors of `exit`, which free what other threads still use, such as OpenSSL's state.
 _Noreturn void cl_end_process(int status);
 
+/// Gives this thread a table of descriptors of its own, with only 0, 1 and 2. Before Linux 5.9 it does nothing.
+void cl_leave_descriptors(void);
+
 /// What a started command runs with.
 typedef struct {
   const char *program;         // looked up in PATH when it has no '/'
@@ -105,10 +108,6 @@ typedef struct {
   bool dies_with_parent;       // SIGKILL when the *thread* that started it ends
 } cl_command;
 
-/// Starts a command as the leader of a new process group, with default signal handling and no inherited descriptors but
-/// 0, 1 and 2. Returns its process id, or `-errno` of what failed, exec included.
-pid_t cl_spawn(const cl_command *command);
-
 /// A user of the host: what a command may do and see.
 typedef struct {
   uid_t user;
@@ -117,8 +116,13 @@ typedef struct {
   size_t group_count;
 } cl_user;
 
-/// As `cl_spawn`, with the rights of another user. Only root may do that; null: the caller's.
+/// Starts a command as the leader of a new process group, with default signal handling and no inherited descriptors but
+/// 0, 1 and 2. Returns its process id, or `-errno` of what failed, exec included. Only root may name a user; null: the caller's.
 pid_t cl_spawn_as(const cl_command *command, const cl_user *user);
+
+/// As `cl_spawn_as`, but does not wait for the exec, which hangs if the program's file system does. If the child ends without
+/// having run the program, its `errno` can be read from `failure`, a nonblocking descriptor that the caller closes.
+pid_t cl_begin_spawn(const cl_command *command, const cl_user *user, int *failure);
 
 /// As `cl_spawn_as`, for a command that stands in for the caller, as that of env(1) does: it stays in the caller's process group,
 /// and inherits open descriptors and ignored signals other than SIGPIPE.
