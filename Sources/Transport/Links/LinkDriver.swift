@@ -30,7 +30,7 @@ final class LinkDriver: LinkOwner {
   var handshaking: [ObjectIdentifier: Link] = [:]
   var limiter = ProofLimiter()
   var random = SeededGenerator(seed: secureRandom(count: 8).reduce(0) { $0 << 8 | UInt64($1) })
-  private var nextTick = Instant.zero
+  private var previousTick = Instant.zero
   private var isTicking = false
   var isClosing = false
   private var closed: (() -> Void)?
@@ -312,21 +312,23 @@ final class LinkDriver: LinkOwner {
   private func startTicking() {
     guard !isTicking else { return }
     isTicking = true
-    nextTick = loop.now + LinkLimits.keepaliveInterval
+    previousTick = loop.now
     loop.schedule(after: LinkLimits.keepaliveInterval) { [weak self] in self?.tick() }
   }
 
   private func tick() {
     isTicking = false
-    // If this loop was stalled, it read nothing, so the silence does not count against the peers.
-    let stalled = loop.now - nextTick > LinkLimits.keepaliveInterval
-    let unixSeconds = Int64(time(nil))
+    // A stalled loop reads nothing, so only the silence up to the previous tick counts against the peers then. Skipping the
+    // verdict would keep a dead link open on a node that stalls before every tick.
+    let stalled = loop.now - previousTick > LinkLimits.keepaliveInterval * 2
+    let judgedAt: Instant = stalled ? previousTick : loop.now
+    let unixSeconds = Int64(time(nil)) - (loop.now - judgedAt).components.seconds
     let allowed: Duration = gracePeriod()
     replaceLinksOfEarlierClock()
     for (node, peer) in peers where peer.link != nil || !peer.retired.isEmpty {
       if let link = peer.link, link.isEstablished { offerToClose(link, with: node) }
       for link in peer.all where link.isEstablished {
-        if !stalled, let end = complaint(about: link, unixSeconds, allowed) {
+        if let end = complaint(about: link, at: judgedAt, unixSeconds, allowed) {
           link.finish(end)
         } else if link.channel?.keepalive.isDue(at: loop.now, isDialler: link.isOutbound, gracePeriod: allowed) == true {
           link.ask()
@@ -336,9 +338,9 @@ final class LinkDriver: LinkOwner {
     if !peers.values.allSatisfy({ $0.link == nil && $0.retired.isEmpty && $0.dial == nil }) { startTicking() }
   }
 
-  private func complaint(about link: Link, _ unixSeconds: Int64, _ gracePeriod: Duration) -> Link.End? {
+  private func complaint(about link: Link, at moment: Instant, _ unixSeconds: Int64, _ gracePeriod: Duration) -> Link.End? {
     if unixSeconds > link.peerExpiry { return .failed("its certificate expired and was not renewed on this link") }
-    return link.channel?.keepalive.complaint(at: loop.now, gracePeriod: gracePeriod)
+    return link.channel?.keepalive.complaint(at: moment, gracePeriod: gracePeriod)
   }
 
   // MARK: Credentials, end, numbers

@@ -40,6 +40,19 @@ import Testing
     }
   }
 
+  @Test func `a starved node convicts a frozen member, and no other`() throws {
+    for seed in Seeds.handful {
+      var cluster = try settled(3, seed: seed)
+      cluster.kill(2, resetsLinks: false)
+      for _ in 0..<80 {
+        cluster.network.pause(0, for: .milliseconds(300))
+        cluster.run(for: .milliseconds(350))
+      }
+      #expect(cluster.eventuallyAllSee(2, .dead), "seed \(seed)")
+      #expect(cluster.falseConvictions.isEmpty, "seed \(seed)")
+    }
+  }
+
   @Test func `nobody is convicted when a tenth of the datagrams is lost and a tenth doubled`() throws {
     for seed in Seeds.handful {
       var cluster = try settled(10, seed: seed, NetworkConditions(loss: 0.1, duplication: 0.1))

@@ -157,6 +157,18 @@ import Testing
     #expect(bench.ping(from: bench.others[1]).first?.subject != bench.others[1].name)
   }
 
+  @Test func `a node that stalls before every timer still ends its probes and suspicions`() throws {
+    var bench = try SWIMBench(others: 1)
+    for _ in 0..<100 {
+      let due = try #require(bench.swim.nextDeadline)
+      bench.now = max(bench.now, due) + .milliseconds(300)
+      bench.feed(.tick)
+    }
+    #expect(bench.state(bench.others[0]) == .dead)
+    bench.wait(.seconds(10))
+    #expect(bench.swim.localHealthScore == 0, "although nobody is left to answer a probe")
+  }
+
   @Test func `a timer that comes late costs this node health and gives its suspects the time it missed`() throws {  // §IV.A
     var bench = try SWIMBench(others: 3)
     bench.wait(.milliseconds(400))

@@ -21,12 +21,14 @@ struct Probe: Hashable, Sendable {
   var nackedMembers: [NodeName] = []
   /// Whether the probe used only UDP and skipped the TCP fallback.
   var sparedLink: Bool = false
+  var stalls = StallAllowance()
 
   var nextDeadline: Instant { indirectAt.map { min($0, endAt) } ?? endAt }
 
-  mutating func postpone(by time: Duration) {
-    indirectAt = indirectAt.map { $0 + time }
-    endAt = endAt + time
+  mutating func noteStall(of time: Duration, gracePeriod: Duration) {
+    let granted: Duration = stalls.grant(time, gracePeriod: gracePeriod)
+    indirectAt = indirectAt.map { $0 + granted }
+    endAt = endAt + granted
   }
 }
 
@@ -61,6 +63,8 @@ extension SWIM {
 
   mutating func startRegularProbe(at now: Instant, into effects: inout [Effect]) {
     let target = nextInOrder(at: now)
+    // Answered probes lower the score, so a node that is left alone would keep it for ever.
+    if target == nil { awareness.add(-1) }
     endTurn(at: now)
     if let target { startProbe(of: target, kind: .regular, at: now, into: &effects) }
   }

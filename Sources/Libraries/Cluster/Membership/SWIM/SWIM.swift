@@ -8,7 +8,7 @@ import Primitives
 /// - `suspect` and `dead` rumors only start or confirm a suspicion. A member is declared dead only if this node's own probe
 ///   went unanswered, and nothing has been heard from the member since.
 /// - A timer that fires late means that this node itself has stalled. Every suspicion and probe is then extended by the lost
-///   time.
+///   time, up to a limit. See `StallAllowance`.
 /// - Rumors from worker nodes count only as hints. See `takeHint`.
 /// - Timeouts grow under CPU overload. See `OverloadGracePeriod`. A suspicion opens no link, because TLS handshakes would slow
 ///   the suspected node further.
@@ -233,8 +233,8 @@ public struct SWIM: Hashable, Sendable {
     guard late > configuration.stallTolerance else { return }
     awareness.add(late > configuration.probeInterval * 2 ? 2 : 1)
     let allowance = late + configuration.probeTimeout
-    for name in table.suspects { table.update(name) { $0.suspicion?.allow(allowance) } }
-    for index in probes.indices { probes[index].postpone(by: allowance) }
+    for name in table.suspects { table.update(name) { $0.suspicion?.noteStall(of: allowance, gracePeriod: usual) } }
+    for index in probes.indices { probes[index].noteStall(of: allowance, gracePeriod: usual) }
     // Do not announce a usual delay: when all nodes are slow, each announcement would add to their load.
     guard late >= configuration.suspicionMin + usual / 2, !isLeaving else { return }
     // The stall was long enough to cause suspicion, so refute pre-emptively and catch up on missed changes.

@@ -13,6 +13,7 @@ struct Suspicion: Hashable, Sendable {
   private(set) var accusers: [NodeName]
   /// The time that this node was stalled during the suspicion, which is added to the deadline.
   private var allowance: Duration = .zero
+  private var stalls = StallAllowance()
   /// Whether this node's own probe failed during the suspicion. No member is declared dead on others' reports alone.
   var ownProbeFailed: Bool
   /// When this node's own probe is due, unless it failed already.
@@ -52,6 +53,11 @@ struct Suspicion: Hashable, Sendable {
   mutating func allow(_ time: Duration) {
     allowance += time
     if let due = verifyAt { verifyAt = due + time }
+  }
+
+  mutating func noteStall(of time: Duration, gracePeriod: Duration) {
+    let granted: Duration = stalls.grant(time, gracePeriod: gracePeriod)
+    allow(granted)
   }
 
   var timeout: Duration {
