@@ -16,17 +16,31 @@ extension ClusterCore {
     let absent = raft.status.absentMembers(
       at: EventLoop.monotonicNow(), gracePeriod: membership.gracePeriod + healthPoll.diskGracePeriod)
     let skewed = ClockSkew.skewed(leads: linkLedger.clockLeads, among: members.filter(\.state.isLive).map(\.name))
+    let caughtUp: Set<NodeName> = caughtUpMembers
+    leaderDuties.caughtUp = caughtUp
     let candidates: [RoleCandidate] = membership.members.map { member in
       let isActive: Bool = raft.state.desiredState(of: member.name) == .active
       let trouble: MemberHealth.Trouble? = healthPoll.health.pollResult[member.name]?.trouble
       let isUnhealthy: Bool = absent.contains(member.name) || trouble == .cutOff || trouble == .diverged
       let isThisNodeLeaving: Bool = membershipStatus.isLeaving && member.name == local.name
-      return RoleCandidate(
+      var candidate = RoleCandidate(
         name: member.name, liveness: Self.liveness(member.state), canIssue: issuers.contains(member.name),
         isLeaving: !isActive || isUnhealthy || isThisNodeLeaving, hasWrongClock: skewed.contains(member.name),
         isWorker: rights.isWorker(member.name))
+      candidate.isBehind = !caughtUp.contains(member.name)
+      return candidate
     }
     roles.feed(.members(candidates))
+  }
+
+  /// Updates the candidates if the latest health poll shows that a member has fallen behind or caught up.
+  func reviewCaughtUpMembers() {
+    if raft.isLeader, caughtUpMembers != leaderDuties.caughtUp { candidatesChangedSoon() }
+  }
+
+  private var caughtUpMembers: Set<NodeName> {
+    let latest: LogIndex = raft.state.head.index
+    return Set(healthPoll.health.pollResult.members.lazy.filter { $0.isCaughtUp(with: latest) }.map(\.name))
   }
 
   /// Updates the candidates if a node's trust bundle version has changed. Other registry changes skip that scan of all members.

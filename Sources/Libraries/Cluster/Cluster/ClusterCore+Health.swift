@@ -22,6 +22,7 @@ extension ClusterCore {
   }
 
   func healthChanged(isSignificant: Bool) {
+    reviewCaughtUpMembers()
     if healthPoll.health.outage?.leaderElsewhere != nil { reportSoon() }
     // Check the leader here too, because Raft's lost-leader notification may be queued behind a stalled write.
     if isSignificant || publisher.latest.raft.leader != leader { return publish(.raft) }

@@ -1,6 +1,7 @@
 import ActorCluster
 import Consensus
 import Membership
+import Networking
 import Primitives
 import Transport
 
@@ -21,7 +22,7 @@ extension ClusterCore {
 
   /// Drops a node of another cluster, whose gossip may use the same join secret.
   func partFromForeign(_ node: NodeName) {
-    guard linkLedger.noteForeign(node) else { return }
+    guard linkLedger.noteForeign(node, at: loop.now) else { return }
     if let member = membership.member(node), node != local.name {
       if member.state.isLive { membership.feed(.peerLeaving(node, incarnation: member.incarnation)) }
       membership.forget(node)

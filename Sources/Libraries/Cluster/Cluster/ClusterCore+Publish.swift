@@ -1,6 +1,7 @@
 import ActorCluster
 import Consensus
 import Membership
+import Networking
 import Primitives
 
 /// Assembles the `ClusterView` from the drivers.
@@ -18,7 +19,8 @@ extension ClusterCore {
       heldRoles: Role.allCases.filter { roles.epoch(of: $0) != nil }, registry: registry.registry,
       registryVersion: publisher.registryVersion, localHealthScore: membership.localHealthScore,
       clockLeads: linkLedger.clockLeads.filter { membership.member($0.key)?.state.isLive == true },
-      foreignNodes: linkLedger.foreignNodes(among: local.seeds), failure: raft.fault ?? healthPoll.fault,
+      foreignNodes: linkLedger.foreignNodes(among: local.seeds, at: EventLoop.monotonicNow()),
+      failure: raft.fault ?? healthPoll.fault,
       dialled: peers.seeds, keptLinks: peers.neighbourhood?.linked, exclusion: exclusion,
       withdrawal: membershipStatus.withdrawal, health: healthPoll.health)
   }

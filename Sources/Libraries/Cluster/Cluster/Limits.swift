@@ -27,6 +27,8 @@ public enum ClusterLimits {
   static let entryTimeout: Duration = .seconds(10)
   /// How long after start a member not yet seen is shown as dead. Hosts that boot together appear within this time.
   public static let unheardTime: Duration = .seconds(30)
+  /// How long a node counts as one of another cluster after its last refused link. A seed is dialled again much sooner.
+  static let foreignNodeLife: Duration = .seconds(600)
   /// A timer this late means that the process was stopped: its registry may be far behind.
   static let stall: Duration = .seconds(5)
   /// The delay before a node reports new progress to the voters, and before the leader evaluates the reports.

@@ -237,6 +237,20 @@ struct RoleAssignmentTests {
     #expect(bench.moves.count == 1)
   }
 
+  @Test func `a role moves for balance only to a node that has caught up`() {
+    let all = ["n1", "n2", "n3", "n4"]
+    var bench = settled(["n1", "n2"])
+    for node in ["n3", "n4"] {
+      bench.members.append(RoleCandidate(name: name(node), liveness: .alive))
+      bench.set(node) { $0.isBehind = true }
+    }
+    bench.pass(.seconds(60), renewing: all)
+    #expect(bench.moves.isEmpty)
+    bench.set("n4") { $0.isBehind = false }
+    bench.pass(.seconds(4), renewing: all)
+    #expect(Set(Role.allCases.compactMap { bench.holder($0) }) == ["n1", "n2", "n4"])
+  }
+
   @Test func `a node whose lease ran out is chosen last for a while`() {
     var bench = settled(["n1", "n2", "n3", "n4"])
     let flapping = bench.holder(.certificateAuthority) ?? ""

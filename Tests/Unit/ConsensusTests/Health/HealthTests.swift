@@ -63,6 +63,23 @@ struct HealthTests {
     for case .send(let message, _) in leader.effects { #expect(try HealthPollMessage(decoding: message.encoded()) == message) }
   }
 
+  @Test func `a member that catches up slowly is named until it has, and one that keeps pace never`() throws {
+    var leader = try Leader()
+    func serving(_ revision: UInt64) -> MemberReport {
+      MemberReport(head: leader.state.head, revisionServed: revision, sync: .zero, fault: nil)
+    }
+    for second in UInt64(1)...30 {
+      leader.state.revision = LogIndex(100 + second)
+      let reports = ["n2": serving(99 + second), "n3": serving(second * 4)]
+      leader.run(seconds: 1, reports)
+      #expect(leader.health.pollResult[name("n2")]?.trouble == nil)
+      if second > 12 { #expect(leader.health.pollResult[name("n3")]?.trouble == .lagging) }
+    }
+    let reports = ["n2": serving(130), "n3": serving(130)]
+    leader.run(seconds: 2, reports)
+    #expect(leader.health.pollResult[name("n3")]?.trouble == nil)
+  }
+
   @Test func `a leader hands over once to the voter that reaches all`() throws {
     var leader = try Leader()
     leader.run(seconds: 20, ["n2": leader.report])

@@ -10,6 +10,8 @@ final class LeaderDuties {
   private let candidateUpdates: Throttle
   /// The Raft term in which this node is leader, as last reported to role assignment. Nil while it is not the leader.
   private(set) var term: Term?
+  /// The members that had caught up when the candidates were last listed.
+  var caughtUp: Set<NodeName> = []
   /// The live members without a registry entry here, and since when they have lacked one.
   private var entryMissingSince: [NodeName: Instant] = [:]
 

@@ -8,8 +8,8 @@ struct LinkLedger {
   private(set) var linked: Set<NodeName> = []
   /// How many seconds each peer's wall clock was ahead when it connected. Only skew beyond the tolerance is recorded.
   private(set) var clockLeads: [NodeName: Int64] = [:]
-  /// Nodes that belong to a different cluster with the same name.
-  private var foreign: Set<NodeName> = []
+  /// Nodes that belong to a different cluster with the same name, and when their links were last refused for that.
+  private var foreign: [NodeName: Instant] = [:]
   private var refusals = Refusals()
   /// Each node's CAs as of the last time the log was checked.
   private var trusted = TrustAnchors()
@@ -18,7 +18,7 @@ struct LinkLedger {
   mutating func opened(to node: NodeName, at hosts: [String]) {
     linked.insert(node)
     refusals.linked(node, at: hosts)
-    foreign.remove(node)
+    foreign[node] = nil
   }
 
   mutating func closed(to node: NodeName) {
@@ -35,12 +35,22 @@ struct LinkLedger {
   func lastingRefusals(at now: Instant) -> [Refusal] { refusals.lasting(at: now) }
 
   /// Notes a node of another cluster, and returns whether it is new. Ignores a peer that merely claims the name of a linked node.
-  mutating func noteForeign(_ node: NodeName) -> Bool { !linked.contains(node) && foreign.insert(node).inserted }
+  mutating func noteForeign(_ node: NodeName, at now: Instant) -> Bool {
+    guard !linked.contains(node) else { return false }
+    foreign = foreign.filter { now - $0.value < ClusterLimits.foreignNodeLife }
+    return foreign.updateValue(now, forKey: node) == nil
+  }
 
-  func foreignNodes(among seeds: [Seed]) -> [NodeName] { foreign.intersection(seeds.map(\.name)).sorted() }
+  func foreignNodes(among seeds: [Seed], at now: Instant) -> [NodeName] {
+    foreign.keys.filter { node in isForeign(node, at: now) && seeds.contains { $0.name == node } }.sorted()
+  }
+
+  private func isForeign(_ node: NodeName, at now: Instant) -> Bool {
+    foreign[node].map { now - $0 < ClusterLimits.foreignNodeLife } ?? false
+  }
 
   func bars(_ node: NodeName, at host: String, now: Instant) -> Bool {
-    foreign.contains(node) || refusals.bars(node, at: host, now: now)
+    isForeign(node, at: now) || refusals.bars(node, at: host, now: now)
   }
 
   // MARK: Trust

@@ -14,6 +14,8 @@ public struct RoleCandidate: Hashable, Sendable {
   public var hasWrongClock: Bool
   /// A worker node never holds a role.
   public var isWorker: Bool
+  /// Whether the node lacks entries of the log or waits for its disk. It would lose a role at once, so none moves to it for balance.
+  public var isBehind: Bool = false
 
   public init(
     name: NodeName, liveness: Liveness, canIssue: Bool = true, isLeaving: Bool = false, hasWrongClock: Bool = false,
@@ -292,25 +294,27 @@ public struct RoleAssignment: Sendable, Equatable {
     func burden(_ name: NodeName) -> Int {
       Role.allCases.count { $0 != role && roles[$0].holder == name } + planned.count { $0 == name }
     }
+    let isRetiring: Bool = leadership.leases[slot(role)].isRetiring
     return eligible(for: role).min { a, b in
       let lapsedA = leadership.penalties[a.name] != nil
       let lapsedB = leadership.penalties[b.name] != nil
       if lapsedA != lapsedB { return lapsedB }
       let loadA = burden(a.name)
       let loadB = burden(b.name)
-      return loadA == loadB ? a.name < b.name : loadA < loadB
+      if loadA != loadB { return loadA < loadB }
+      return isRetiring && a.isBehind != b.isBehind ? b.isBehind : a.name < b.name
     }?.name
   }
 
   private func isUnbalanced(_ leadership: Leadership) -> Bool { roleToRetire(leadership) != nil }
 
-  /// A role to rebalance: its holder also has another role, while an eligible node has none.
+  /// A role to rebalance: its holder also has another role, while an eligible node that has caught up has none.
   private func roleToRetire(_ leadership: Leadership) -> Role? {
     guard !leadership.leases.contains(where: { $0.isRetiring || $0.proposedUntil != nil }) else { return nil }
     return Self.order.reversed().first { role in
       guard !role.isFencedByLog, let holder = roles[role].holder, roles.roles(heldBy: holder).count > 1 else { return false }
       return eligible(for: role).contains {
-        $0.liveness == .alive && leadership.penalties[$0.name] == nil && roles.roles(heldBy: $0.name).isEmpty
+        $0.liveness == .alive && !$0.isBehind && leadership.penalties[$0.name] == nil && roles.roles(heldBy: $0.name).isEmpty
       }
     }
   }

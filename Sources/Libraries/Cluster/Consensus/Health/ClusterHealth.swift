@@ -23,7 +23,7 @@ public struct MemberHealth: Hashable, Sendable {
   public enum Trouble: UInt8, Sendable {
     /// The member does not respond to the leader.
     case cutOff = 1
-    /// The member responds, but is stuck at an earlier revision.
+    /// The member responds, but has not caught up with the leader's revision.
     case lagging = 2
     /// The member's history has diverged, and it has not adopted the leader's.
     case diverged = 3
@@ -40,6 +40,12 @@ public struct MemberHealth: Hashable, Sendable {
 
   /// Whether the member is healthy enough to be a voter.
   public var isFit: Bool { trouble == nil && report?.fault?.stopsVoting != true }
+
+  /// Whether the member has applied this entry, and could store the next one now.
+  public func isCaughtUp(with entry: LogIndex) -> Bool {
+    guard isFit, let report else { return false }
+    return report.head.index >= entry && report.waiting < HealthLimits.slowSync
+  }
 }
 
 /// The result of a health poll, which the leader sends to all members.

@@ -6,10 +6,17 @@ struct PollResponses: Sendable {
     var report: MemberReport?
     /// When the member last responded, or else when it was first polled.
     var heardAt: Instant
-    /// The time since which the member has been stuck at the same outdated revision.
-    var behindSince: Instant?
+    /// The revision that the member has to serve to count as caught up, and since when it has been behind.
+    var behind: (revision: UInt64, since: Instant)?
     var divergedSince: Instant?
     var nextWarning: Instant = .zero
+
+    /// Under steady changes every member is a little behind, so it has to reach only the revision that it first lacked.
+    mutating func compare(with revision: UInt64, at now: Instant) {
+      guard let served = report?.revisionServed else { return }
+      if let behind, served < behind.revision { return }
+      behind = served < revision ? (revision, now) : nil
+    }
   }
 
   let term: Term
@@ -17,6 +24,7 @@ struct PollResponses: Sendable {
   private var entries: [NodeName: Entry] = [:]
   /// The last check at which the log had advanced or had no pending entries.
   private var progress: (applied: LogIndex, at: Instant)?
+  private var reviewedRevision: UInt64 = 0
 
   init(term: Term, at now: Instant) {
     self.term = term
@@ -26,12 +34,11 @@ struct PollResponses: Sendable {
   /// Records a member's report, and since when the member has lagged or diverged. A member that was not polled is ignored.
   mutating func note(_ report: MemberReport, of member: NodeName, _ situation: HealthPoll.Situation, at now: Instant) {
     guard var entry = entries[member] else { return }
-    if report.revisionServed != entry.report?.revisionServed { entry.behindSince = nil }
-    entry.behindSince = report.revisionServed < situation.state.revision.number ? entry.behindSince ?? now : nil
     entry.divergedSince = Self.contradicts(report.head, situation) ? entry.divergedSince ?? now : nil
     if mutated(.noHashForVoters), situation.raft.configuration.contains(member) { entry.divergedSince = nil }
     entry.report = report
     entry.heardAt = now
+    entry.compare(with: situation.state.revision.number, at: now)
     entries[member] = entry
   }
 
@@ -69,6 +76,7 @@ struct PollResponses: Sendable {
     let names = situation.live + [local]
     entries = Dictionary(names.map { ($0, entries[$0] ?? Entry(heardAt: now)) }) { first, _ in first }
     note(situation.report, of: local, situation, at: now)
+    reviewLags(situation, at: now)
     for name in names {
       guard let entry = entries[name], let head = entry.report?.head, let divergedSince = entry.divergedSince else { continue }
       // Wait until a majority has confirmed this leader again, since the member may simply be following a newer one.
@@ -85,10 +93,21 @@ struct PollResponses: Sendable {
       .sorted { (rank($0), $0.name) < (rank($1), $1.name) }
   }
 
+  /// A member that is reported as lagging stays so, whatever progress it makes, until it is at most one poll behind.
+  private mutating func reviewLags(_ situation: HealthPoll.Situation, at now: Instant) {
+    let revision: UInt64 = situation.state.revision.number
+    let previous: UInt64 = exchange(&reviewedRevision, with: revision)
+    for index in entries.indices {
+      entries.values[index].compare(with: revision, at: now)
+      guard let behind = entries.values[index].behind, now - behind.since >= situation.memberTimeout else { continue }
+      entries.values[index].behind = (max(behind.revision, previous), behind.since)
+    }
+  }
+
   private static func judge(_ name: NodeName, _ entry: Entry, memberTimeout: Duration, at now: Instant) -> MemberHealth {
     let troubles: [(trouble: MemberHealth.Trouble, duration: Duration)] = [
       (.cutOff, now - entry.heardAt), (.diverged, now - (entry.divergedSince ?? now)),
-      (.lagging, now - (entry.behindSince ?? now)),
+      (.lagging, now - (entry.behind?.since ?? now)),
     ]
     let found = troubles.first { $0.duration >= memberTimeout }
     return MemberHealth(
