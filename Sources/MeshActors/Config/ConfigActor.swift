@@ -81,15 +81,33 @@ public distributed actor ConfigActor: MeshActor {
   }
 
   private func carryOut(_ change: ConfigChange) async throws -> ConfigReply {
+    let reading: Reading
+    if let changeSet = CrashWatch.excusing("reading a change", change.readIfSmall) {
+      reading = .small(changeSet)
+    } else {
+      // A large change is validated beside the queue, and joins it only to be written.
+      let validation = try await validation(of: change)
+      let verdict = try await verdictAside(of: validation, read: nil)
+      guard verdict.decision.reply.isAccepted else { return verdict.decision.reply }
+      try ControlCommand.configuration(validation.entry(for: verdict, attempt: 0)).checkedBytes()
+      if change.isDryRun { return verdict.decision.reply }
+      reading = .large(verdict)
+    }
     // If the state differs from the predicted one, the entry reports a conflict and the change is validated again.
     for attempt in 0..<ConfigurationLimits.submissionAttemptsMax {
-      switch try await handOver(change, attempt) {
+      switch try await handOver(change, reading, attempt) {
       case .answered(let reply): return reply
       case .placed(let placed): if let reply = try await settle(placed) { return reply }
       case .overtaken: continue
       }
     }
     throw MeshError(.conflict, "other changes kept coming first; try again", retryable: true)
+  }
+
+  private enum Reading {
+    case small(ChangeSet)
+    /// The verdict holds for as long as no other change has come first.
+    case large(ChangeValidation.Verdict)
   }
 
   private enum HandedOver {
@@ -109,36 +127,24 @@ public distributed actor ConfigActor: MeshActor {
   }
 
   /// Validates one change at a time, and appends it to the Raft log after the changes in flight.
-  private func handOver(_ change: ConfigChange, _ attempt: Int) async throws -> HandedOver {
-    if try !submissions.tryTake() { await withCheckedContinuation { submissions.wait($0) } }
+  private func handOver(_ change: ConfigChange, _ reading: Reading, _ attempt: Int) async throws -> HandedOver {
+    let mustWait: Bool = try !submissions.tryTake()
+    if mustWait { await withCheckedContinuation { submissions.wait($0) } }
     defer { submissions.leave() }
-    if !hasCaughtUp, !change.isDryRun { try await catchUp() }
-    // If many objects have to be decoded, take the publisher's copies.
-    let served = decoded.isFarBehind(pending.base(cluster.view.control)) ? await snapshots.decoded : nil
-    let role = cluster.view.control.roles[.configuration]
-    guard role.holder == cluster.local.name else { throw notHolder() }
-    // Without the shared key, other nodes could not decrypt this node's Secrets, nor could it validate theirs.
-    guard cluster.secrets.isShared else {
-      throw MeshError(.unavailable, "\(cluster.local.name) joined just now and has no key of the Secrets yet")
+    let isOverdue: Bool = change.deadline.map { ContinuousClock.now >= $0 } ?? false
+    if mustWait, isOverdue || Task.isCancelled { throw MeshError(.timeout, "other changes took all the time; try again") }
+    let validation = try await validation(of: change)
+    let verdict: ChangeValidation.Verdict
+    switch reading {
+    case .small(let changeSet): verdict = validation.verdict(on: changeSet, &configuration)
+    case .large(let earlier) where earlier.basis == validation.basis: verdict = earlier
+    // This time others wait, or a steady stream of small changes would never let a large one through.
+    case .large(let earlier): verdict = try await verdictAside(of: validation, read: earlier.changeSet)
     }
-    let base = pending.base(cluster.view.control)
-    let admission = CrashWatch.excusing("validating a change") { () -> CanaryAdmission in
-      let validated = decide(change, on: base, reusing: served)
-      return CanaryAdmission(validated, of: change, on: base, at: cluster.clock.milliseconds()) { [cluster] in
-        cluster.view.workloadRecords(in: $0)
-      }
-    }
-    let decision = admission.decision.warningOfNoReturn(from: base)
+    let decision = verdict.decision
     guard decision.reply.isAccepted else { return .answered(decision.reply) }
-    let records: AuxiliaryChange? =
-      decision.changesAnything
-      ? MigratedPermissions.storing(on: base, gateways: cluster.view.gateways, with: admission.auxiliary) : admission.auxiliary
     // Commit even a no-op change, since only the Raft log proves that no other role holder has changed the objects.
-    let entry = ObjectTransaction(
-      puts: decision.puts, deletes: decision.deletes, expectedRevision: LogIndex(decision.reply.revision),
-      id: TransactionID(high: change.id.high, low: change.id.low &+ UInt64(attempt)), epoch: role.epoch,
-      author: change.author, auxiliary: records)
-    if let limit = base.limit(passedBy: entry) { throw Self.error(passing: limit) }
+    let entry = try validation.entry(for: verdict, attempt: attempt)
     guard !change.isDryRun else {
       try ControlCommand.configuration(entry).checkedBytes()
       return .answered(decision.reply)
@@ -208,36 +214,59 @@ public distributed actor ConfigActor: MeshActor {
     }
   }
 
-  private static func error(passing limit: Outcome.Limit) -> MeshError {
+  static func error(passing limit: Outcome.Limit) -> MeshError {
     MeshError(.tooLarge, "the configuration would exceed the limit on \(limit.words)")
   }
 
-  /// Brings the index up to `state`, validates the change on it, and reviews what the change does to gateways.
-  private func decide(_ change: ConfigChange, on state: ControlState, reusing served: DecodedObjects?) -> ConfigurationDecision
-  {
+  /// Brings the index up to the state on which the next change is decided, and collects what else its validation reads.
+  private func validation(of change: ConfigChange) async throws -> ChangeValidation {
+    if !hasCaughtUp, !change.isDryRun { try await catchUp() }
+    // If many objects have to be decoded, take the publisher's copies.
+    let served = decoded.isFarBehind(pending.base(cluster.view.control)) ? await snapshots.decoded : nil
+    let role = cluster.view.control.roles[.configuration]
+    guard role.holder == cluster.local.name else { throw notHolder() }
+    // Without the shared key, other nodes could not decrypt this node's Secrets, nor could it validate theirs.
+    guard cluster.secrets.isShared else {
+      throw MeshError(.unavailable, "\(cluster.local.name) joined just now and has no key of the Secrets yet")
+    }
+    let state = pending.base(cluster.view.control)
+    CrashWatch.excusing("validating a change") { updateIndex(to: state, reusing: served) }
+    var settings = references()
+    settings.teams = state.rights.teamNames
+    settings.trustDomain = WorkloadDomains(in: state, nodeDomain: snapshots.layout.settings.trustDomain).current
+    let basis = ChangeValidation.Basis(
+      revision: state.revision, storeRevision: state.storeRevision, epoch: role.epoch, prediction: pending.generation,
+      teams: settings.teams, isolatesTenants: settings.isolatesTenants)
+    let host = HostAdmission(
+      grants: hostGrants, control: state, cluster: cluster, caller: RemoteCall.caller ?? cluster.local.name)
+    return ChangeValidation(
+      change: change, state: state, basis: basis, settings: settings, host: host, cluster: cluster, snapshots: snapshots,
+      now: wallSeconds())
+  }
+
+  private func updateIndex(to state: ControlState, reusing served: DecodedObjects?) {
     switch decoded.change(to: state, secrets: cluster.secrets, reusing: served) {
     case .everything(let objects): configuration = ConfigurationIndex(objects, domain: domain)
     case .some(let gone, let put):
       for key in gone { configuration.remove(key) }
       for object in put { configuration.put(object) }
     }
-    var settings = references()
-    settings.teams = state.rights.teamNames
-    settings.trustDomain = WorkloadDomains(in: state, nodeDomain: snapshots.layout.settings.trustDomain).current
-    let host = HostAdmission(
-      grants: hostGrants, control: state, cluster: cluster, caller: RemoteCall.caller ?? cluster.local.name)
-    let decision = ConfigurationDecision.decide(
-      change, state, &configuration, settings, cluster.secrets, now: wallSeconds(), host: host
-    )
-    .withinQuotas(change, state, configuration)
-    .checkingLogins(change, state, configuration, cluster)
-    guard let gatewayChange = GatewayChange(of: decision, configuration, settings, cluster.secrets) else { return decision }
-    let accessReview = GatewayReview(of: gatewayChange, by: change.operation) { gatewayDryRun() }
-    let portReview = GatewayPortReview(of: gatewayChange, sites: settings.gatewaySites) { gatewayDryRun() }
-    return decision.adding((accessReview?.findings ?? []) + (portReview?.findings ?? []), to: change)
   }
 
-  private func gatewayDryRun() -> GatewayDryRun? { snapshots.gatewayDryRun(in: cluster.view) }
+  /// Validates on a copy of the index and on another thread, so that this actor goes on answering.
+  ///
+  /// - Parameter read: the change's sources, if this is its second validation, for which the queue waits.
+  private func verdictAside(of validation: ChangeValidation, read: ChangeSet?) async throws -> ChangeValidation.Verdict {
+    let change: ConfigChange = validation.change
+    let verdict = try await LongWork.run(until: change.deadline, isUrgent: read != nil) {
+      [configuration] isAbandoned -> ChangeValidation.Verdict? in
+      let changeSet: ChangeSet = read ?? CrashWatch.excusing("reading a change") { change.read(isAbandoned: isAbandoned) }
+      var index: ConfigurationIndex = configuration
+      return isAbandoned() ? nil : validation.verdict(on: changeSet, &index, isAbandoned: isAbandoned)
+    }
+    guard let verdict else { throw LongWork.timedOut }
+    return verdict
+  }
 
   /// Puts a command of another node into the log; this node has to lead Raft. Returns what the committed entry did.
   public distributed func propose(_ command: [UInt8]) async throws -> ProposalReply {

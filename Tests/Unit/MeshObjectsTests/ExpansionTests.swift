@@ -37,11 +37,52 @@ import Testing
 
   @Test func `regular expressions are counted before they are compiled`() {
     var report = Report(source: "", document: .map([]))
-    report.patternInstructions = BudgetLimits.patternInstructionsMax - 5_000
+    report.patterns.instructions = BudgetLimits.patternInstructionsMax - 5_000
     var fields = Fields([], path: .root, report: report)
     #expect(fields.checkPattern("regex", "/api/[a-z0-9]{8}/.*") != nil)
     #expect(fields.checkPattern("regex", #"\pL{5}"#) == nil)
     #expect(fields.report.findings.map(\.reason).allSatisfy { $0.contains("instructions") } && fields.report.hasErrors)
+  }
+
+  private func service(_ name: String, regexes: [String]) -> String {
+    let routes = regexes.map { "{match: [{uri: {regex: '\($0)'}}], directResponse: {status: 200}}" }.joined(separator: ", ")
+    return """
+      {apiVersion: networking.istio.io/v1, kind: VirtualService, metadata: {name: \(name)},
+       spec: {hosts: [\(name).test], http: [\(routes)]}}
+      """
+  }
+
+  @Test func `after a few refused expressions no more are compiled, and their objects are refused too`() {
+    let texts = [service("a", regexes: (1...500).map { #"/\#($0)/\pL{50}"# }), service("b", regexes: ["/fine"])]
+    let changes = ChangeSet(texts.map { ConfigSource(name: "", text: $0) })
+    #expect(changes.findings.count { $0.severity == .error } == BudgetLimits.refusedPatternsMax + 1)
+    #expect(changes.objects.isEmpty)
+  }
+
+  @Test func `the files of a change share one budget for expressions, which a stored object may exceed`() throws {
+    // The estimate counts this far higher than it is, which keeps the test short.
+    let regexes = (1...250).map { "/\($0)/[a]{900}" }
+    let sources = ["a", "b"].map { ConfigSource(name: $0, text: service($0, regexes: regexes)) }
+    let errors = ChangeSet(sources).findings.filter { $0.severity == .error }
+    #expect(errors.map(\.source) == ["b"] && errors.allSatisfy { $0.reason.contains("4000000 instructions") })
+    #expect(!ChangeSet(sources, areStored: true).hasErrors)
+    let stored = try MeshObject.decode(canonical: Array(service("c", regexes: regexes + regexes).utf8))
+    #expect(stored.patternInstructions > BudgetLimits.patternInstructionsMax)
+  }
+
+  @Test func `an abandoned change is not read`() {
+    let changes = ChangeSet([ConfigSource(name: "", text: service("a", regexes: ["/a"]))], isAbandoned: { true })
+    #expect(changes.hasErrors && changes.objects.isEmpty)
+  }
+
+  @Test func `a search among many hosts finds what comparing all pairs finds`() {
+    let names = ["com", "a.com", "b.a.com", "ba.com", "x-a.com", "a.org", "b.com"]
+    let hosts = ["*", "a.com"] + ["", "*", "*.", "*-"].flatMap { start in names.map { start + $0 } }
+    var search = HostSearch(hosts)
+    for host in hosts + hosts + ["c.b.a.com", "net"] {
+      let found = search.hosts(overlapping: host)
+      #expect(found == hosts.filter { HostName.overlap($0, host) }, "\(host)")
+    }
   }
 
   /// Their own products, of namespaces and hosts, are no part of a snapshot.

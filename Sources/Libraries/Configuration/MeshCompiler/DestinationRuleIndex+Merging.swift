@@ -14,6 +14,7 @@ extension DestinationRuleIndex {
     let usesClientLabels: Bool
     /// Whether TLS takes its certificates from a Secret.
     let usesCredentials: Bool
+    private let subsetPositions: [String: Int]
 
     init(_ draft: Draft) {
       name = draft.name
@@ -22,13 +23,14 @@ extension DestinationRuleIndex {
       workloadSelector = draft.workloadSelector
       trafficPolicy = draft.trafficPolicy
       subsets = draft.subsets
+      subsetPositions = Dictionary(draft.subsets.enumerated().map { ($1.name, $0) }) { first, _ in first }
       let policies = [draft.trafficPolicy] + draft.subsets.map(\.trafficPolicy)
       let blocks = policies.compactMap { $0 }.flatMap { [$0.blocks] + $0.portLevelSettings.map(\.blocks) }
       usesClientLabels = blocks.contains { !($0.loadBalancer?.locality?.failoverPriority.isEmpty ?? true) }
       usesCredentials = blocks.contains { $0.tls?.credentialName != nil }
     }
 
-    func subset(_ name: String) -> DestinationRule.Subset? { subsets.first { $0.name == name } }
+    func subset(_ name: String) -> DestinationRule.Subset? { subsetPositions[name].map { subsets[$0] } }
   }
 
   struct Draft {
@@ -58,8 +60,9 @@ extension DestinationRuleIndex {
     } else if rule.trafficPolicy != nil {
       ignored("its trafficPolicy is ignored: \(rules[first].name) already sets one for \(rule.host)")
     }
+    var names: Set<String> = Set(rules[first].subsets.map(\.name))
     for subset in rule.subsets {
-      if rules[first].subsets.contains(where: { $0.name == subset.name }) {
+      if !names.insert(subset.name).inserted {
         ignored("its subset '\(subset.name)' is ignored: \(rules[first].name) already defines it for \(rule.host)")
       } else {
         rules[first].subsets.append(subset)

@@ -210,7 +210,9 @@ struct GatewayCompiler {
   }
 
   /// The Gateways of a port that several namespaces share.
-  private struct RouteOwners {
+  private final class RouteOwners {
+    /// The owner of each host of the VirtualServices that have been asked for, since a table asks once for each host.
+    var byEntry: [ObjectKey: [String: Int32]] = [:]
     let servers: [String: [ServerHosts]]
     /// The position of each namespace's first Gateway.
     let positions: [String: Int32]
@@ -224,14 +226,20 @@ struct GatewayCompiler {
   /// Finds the `Route.istioGateway` of a VirtualService's routes for a host. Of the Gateways through which it routes the host,
   /// the one that names the host most exactly publishes them, then one of its own namespace, and then the oldest.
   private func owner(of entry: VirtualServiceIndex.Entry, at host: String, among owners: RouteOwners) -> Int32 {
-    let servers: [ServerHosts] = entry.gateways.flatMap { owners.servers[$0] ?? [] }
-    let ranks: [(Int, Int, Int32)] = servers.filter { hosts(of: entry, on: [$0]).contains(host) }.map { server in
+    if let known = owners.byEntry[entry.key] { return known[host] ?? 0 }
+    var best: [String: (Int, Int, Int32)] = [:]
+    for server in entry.gateways.flatMap({ owners.servers[$0] ?? [] }) {
       let namespace: String = GatewayListener.namespace(of: server.gateway)
-      let covering: [String] = server.hosts.map(\.host).filter { HostName.covers($0, host) }
-      let exactness: Int = covering.map { $0.count { $0 != "*" } }.max() ?? 0
-      return (-exactness, namespace == entry.key.namespace ? 0 : 1, owners.positions[namespace] ?? 0)
+      var named = HostSearch(server.hosts.map(\.host))
+      for routed in hosts(of: entry, on: [server]) {
+        let covering: [String] = named.hosts(overlapping: routed).filter { HostName.covers($0, routed) }
+        let exactness: Int = covering.map { $0.count { $0 != "*" } }.max() ?? 0
+        let rank: (Int, Int, Int32) = (-exactness, namespace == entry.key.namespace ? 0 : 1, owners.positions[namespace] ?? 0)
+        if best[routed].map({ rank < $0 }) ?? true { best[routed] = rank }
+      }
     }
-    return ranks.min { $0 < $1 }?.2 ?? 0
+    owners.byEntry[entry.key] = best.mapValues(\.2)
+    return best[host]?.2 ?? 0
   }
 
   private func virtualHost(
@@ -319,9 +327,10 @@ struct GatewayCompiler {
   /// Intersects a VirtualService's hosts with one server's. If `wanted` is given, it replaces the VirtualService's hosts.
   private func hosts(of entry: VirtualServiceIndex.Entry, _ server: ServerHosts, wanted: [String]? = nil) -> [String] {
     let isGuest = isGuest(entry, at: server)
+    var search = HostSearch(wanted ?? entry.hosts)
     return server.hosts.flatMap { host -> [String] in
       guard host.admits(entry.key.namespace, byName: isGuest) else { return [] }
-      let common = (wanted ?? entry.hosts).compactMap { HostName.narrower($0, host.host) }
+      let common = search.hosts(overlapping: host.host).compactMap { HostName.narrower($0, host.host) }
       guard isGuest, let withheld = server.withheld[host] else { return common }
       return common.filter { name in !withheld.contains { HostName.covers($0, name) } }
     }

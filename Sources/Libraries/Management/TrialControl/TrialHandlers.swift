@@ -98,7 +98,7 @@ package struct TrialHandlers: Sendable {
     let written = report.changes.indices.filter { [.created, .configured].contains(report.changes[$0].knownAction) }
     if !request.dryRun { for index in written { report.changes[index].detail = nil } }
     let names = Set(written.map { [report.changes[$0].kind, report.changes[$0].namespace, report.changes[$0].name] })
-    let objects = ChangeSet(request.sources, defaultNamespace: request.namespace, isFixed: isFixed).objects
+    let objects = try await ChangeSet.read(request.sources, in: request.namespace, isFixed: isFixed).objects
     return (report, objects.filter { names.contains([$0.key.kind.rawValue, $0.key.namespace, $0.key.name]) })
   }
 

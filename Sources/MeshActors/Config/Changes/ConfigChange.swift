@@ -28,6 +28,8 @@ public struct ConfigChange: Sendable {
   public var id: TransactionID
   /// Auxiliary records that are committed in the same entry. With them, `apply` may have no sources.
   public var auxiliary: AuxiliaryChange?
+  /// When a user on this node stops waiting. It is not sent, since a remote call has a deadline of its own.
+  public var deadline: ContinuousClock.Instant?
 
   public struct ObjectName: Codable, Sendable, Hashable {
     public var kind: String

@@ -16,21 +16,19 @@ struct ConfigurationDecision {
   /// - Parameters:
   ///   - settings: the facts that validation needs besides the objects, such as the services that only the registry knows.
   ///   - now: seconds since 1970, for certificates and for when an object was written.
+  ///   - read: the change's sources, if they have been read already.
   static func decide(
     _ change: ConfigChange, _ control: ControlState, _ current: inout ConfigurationIndex, _ settings: ReferenceRules.Settings,
-    _ secrets: SecretSeal, now: Int64, host: HostAdmission? = nil
+    _ secrets: SecretSeal, now: Int64, host: HostAdmission? = nil, read: ChangeSet? = nil
   ) -> ConfigurationDecision {
-    func read(_ sources: [ConfigSource]) -> ChangeSet {
-      ChangeSet(sources, defaultNamespace: change.namespace, isFixed: change.isNamespaceFixed)
-    }
     if let refusal = outdated(change, control) { return refusal }
     if let decision = byAuxiliaryPart(of: change, control) { return decision }
     var problems: [Finding] = []
-    let (changeSet, plan): (ChangeSet, Plan)
+    let changeSet: ChangeSet = read ?? change.read()
+    let plan: Plan
     var refusingSeverity = Finding.Severity.error
     switch change.operation {
     case .apply(let sources, let isStrict):
-      changeSet = read(sources)
       plan = Plan(applying: changeSet, to: &current, settings: settings)
       if changeSet.objects.isEmpty, changeSet.skipped.isEmpty, !changeSet.hasErrors {
         problems.append(nothing(in: sources.first?.name ?? ""))
@@ -39,7 +37,6 @@ struct ConfigurationDecision {
       problems += host?.findings(of: change, changeSet, over: current) ?? []
       if isStrict { refusingSeverity = .warning }
     case .delete(let names, let sources, let ignoresMissing):
-      changeSet = read(sources)
       var keys = Self.keys(names, problems: &problems) + changeSet.objects.map(\.key)
       if ignoresMissing { keys.removeAll { current[$0] == nil } }
       plan = Plan(deleting: keys, from: &current, settings: settings)

@@ -9,7 +9,7 @@ struct PendingConfiguration {
   private var state: ControlState?
   private var underWay = 0
   /// Incremented when the predicted state is discarded, so that `settle` ignores earlier changes.
-  private var generation: UInt64 = 0
+  private(set) var generation: UInt64 = 0
 
   /// The state to decide the next change on.
   func base(_ current: ControlState) -> ControlState { state ?? current }

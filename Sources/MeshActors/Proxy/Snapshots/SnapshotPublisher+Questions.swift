@@ -47,10 +47,21 @@ extension SnapshotPublisher {
   public var modules: Set<ModuleSource> { compiler.modules }
 
   /// The access policies as they would be with these objects added.
-  public func accessPreview(with objects: [StoredObject]) -> AccessPreview { compiler.accessPreview(with: objects) }
+  public func accessPreview(with objects: [StoredObject]) async -> AccessPreview {
+    await preview(of: objects) { $0.accessPreview(with: objects) }
+  }
 
-  public func accessPreview(with objects: [StoredObject], without gone: [ObjectKey]) -> AccessPreview {
-    compiler.accessPreview(with: objects, without: gone)
+  public func accessPreview(with objects: [StoredObject], without gone: [ObjectKey]) async -> AccessPreview {
+    await preview(of: objects) { $0.accessPreview(with: objects, without: gone) }
+  }
+
+  /// Previews a large change on a copy of the compiler, so that snapshots are published meanwhile.
+  private func preview(of objects: [StoredObject], _ make: @escaping @Sendable (SnapshotCompiler) -> AccessPreview) async
+    -> AccessPreview
+  {
+    let isLarge: Bool = objects.reduce(0) { $0 + $1.object.canonical.count } > ConfigurationLimits.smallSourcesBytesMax
+    guard isLarge, let preview = try? await LongWork.run({ [compiler] _ in make(compiler) }) else { return make(compiler) }
+    return preview
   }
 
   /// The access-control objects that are not enforced or leave a gap, in the served configuration and custom resources.

@@ -55,17 +55,37 @@ public struct Analyzer: Sendable {
 extension [Finding] {
   /// Returns the findings that do not duplicate a known one. An unknown host gets no further findings.
   public func beyond(_ known: [Finding]) -> [Finding] {
-    // Treat these pairs of codes as duplicates, because one mistake can be reported under either.
-    let alike = [Code.noVerificationAtPort: Code.noVerificationAtDestination, Code.negativeCondition: Code.referenceNotFound]
-    func code(_ finding: Finding) -> String { alike[finding.code] ?? finding.code }
-    func repeats(_ new: Finding, _ old: Finding) -> Bool {
-      if code(old) == code(new) && old.path.description.hasPrefix(new.path.description) { return true }
-      // A finding about a `host` covers the fields beside it, such as the port and the subset.
-      return old.path.name == "host" && old.path.enclosing == new.path.enclosing
-    }
-    let knownByObject = Dictionary(grouping: known, by: \.label)
-    return filter { new in !(knownByObject[new.label] ?? []).contains { old in repeats(new, old) } }
+    guard !isEmpty else { return [] }
+    let knownByObject: [String: KnownFindings] = Dictionary(grouping: known, by: \.label).mapValues(KnownFindings.init)
+    return filter { knownByObject[$0.label]?.has($0) != true }
   }
+}
+
+/// The findings about one object. There can be one for each item of a list, so they are not compared in pairs.
+private struct KnownFindings {
+  /// These pairs of codes count as duplicates, because one mistake can be reported under either.
+  private static let alike: [String: String] = [
+    Code.noVerificationAtPort: Code.noVerificationAtDestination, Code.negativeCondition: Code.referenceNotFound,
+  ]
+
+  /// The sorted paths of each code.
+  private let paths: [String: [String]]
+  /// A finding about a `host` covers the fields beside it, such as the port and the subset.
+  private let besideHosts: Set<FieldPath>
+
+  init(_ findings: [Finding]) {
+    paths = Dictionary(grouping: findings, by: Self.code).mapValues { $0.map(\.path.description).sorted() }
+    besideHosts = Set(findings.filter { $0.path.name == "host" }.map(\.path.enclosing))
+  }
+
+  func has(_ finding: Finding) -> Bool {
+    if besideHosts.contains(finding.path.enclosing) { return true }
+    let path: String = finding.path.description
+    let candidates: [String] = paths[Self.code(finding)] ?? []
+    return candidates.dropFirst(candidates.partitionPoint { $0 < path }).first?.hasPrefix(path) == true
+  }
+
+  private static func code(_ finding: Finding) -> String { alike[finding.code] ?? finding.code }
 }
 
 /// Collects what analyzers have to say.

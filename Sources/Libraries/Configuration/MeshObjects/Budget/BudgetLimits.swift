@@ -9,8 +9,12 @@ enum BudgetLimits {
   static let saturation = 1 << 36
   /// The most DNS labels of a wildcard host that the budget considers. Longer wildcards are grouped by their suffix.
   static let wildcardLabelsMax = 6
-  /// The most regex instructions in one input file, all compiled on parsing. This many would fill the budget on their own.
-  static let patternInstructionsMax = 16_000_000
+  /// The most regex instructions of one change: those of some ten thousand usual expressions, or a second of every node's time.
+  static let patternInstructionsMax = 4_000_000
+  /// The same for one stored object, which releases up to 0.6.0 may have accepted. This many would fill the budget on their own.
+  static let storedPatternInstructionsMax = 16_000_000
+  /// After this many refused expressions of one change, no more are compiled. RE2 takes up to 40 ms to find one too large.
+  static let refusedPatternsMax = 8
   /// The most memory for one ConfigMap's parsed rate limits, since its embedded YAML can expand aliases of its own.
   static let rateLimitBytesMax = 128 << 20
 

@@ -7,8 +7,8 @@ struct Report {
   private(set) var findings: [Finding] = []
   /// Whether the document is already stored, and so may have been accepted by a less strict version.
   let isStored: Bool
-  /// The total instructions of the regular expressions read so far, including the source's earlier documents.
-  var patternInstructions = 0
+  /// The cost of the regular expressions read so far, including the change's earlier documents.
+  var patterns = PatternBudget()
   /// The text is read by Protobuf's JSON mapping, in which `max_path_tag_length` is `maxPathTagLength`, and Istio
   /// passes over unknown fields.
   var isProtobufJSON = false

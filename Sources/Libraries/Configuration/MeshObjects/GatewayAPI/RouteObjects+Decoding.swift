@@ -149,7 +149,7 @@ extension GatewayAPI.HTTPMatch: FieldDecodable {
       case .prefix: path = .prefix(Self.withoutTrailingSlashes(value))
       case .regex:
         path = .regex(value)
-        fields.checkPattern("value", value)
+        fields.checkPatternText("value", value)
         return
       }
       if let problem = Self.problem(ofPath: value) { fields.error("value", problem) }
@@ -185,7 +185,7 @@ struct FieldFields: FieldDecodable {
     let value = fields.string("value") ?? ""
     if !name.isEmpty && !NameForm.isFieldName(name) { fields.error("name", "'\(name.prefix(80))' is not a header name") }
     if kind == .regex {
-      fields.checkPattern("value", value)
+      fields.checkPatternText("value", value)
     } else if HeaderValueForm.hasControls(value) {
       fields.error("value", "has control characters")
     }
@@ -264,7 +264,7 @@ extension GatewayAPI.GRPCRoute: FieldDecodable {
       for (name, value) in [("service", method.service), ("method", method.method)] {
         guard let value else { continue }
         if kind == .regex {
-          fields.checkPattern(name, value)
+          fields.checkPatternText(name, value)
         } else if !value.utf8.allSatisfy({
           NameForm.isAlphanumeric($0) || $0 == ASCII.underscore || ($0 == ASCII.dot && name == "service")
         }) {

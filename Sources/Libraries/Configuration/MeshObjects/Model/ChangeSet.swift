@@ -60,11 +60,24 @@ public struct ChangeSet: Sendable {
   /// - Parameters:
   ///   - defaultNamespace: the namespace for objects that name none.
   ///   - isFixed: whether objects that name another namespace are errors, as with kubectl's `--namespace`.
-  public init(_ sources: [ConfigSource], defaultNamespace: String = "default", isFixed: Bool = false) {
+  ///   - areStored: whether the sources show stored objects, whose regular expressions were not of one change.
+  ///   - isAbandoned: asked now and then. Once it is true, the reading ends with an error.
+  public init(
+    _ sources: [ConfigSource], defaultNamespace: String = "default", isFixed: Bool = false, areStored: Bool = false,
+    isAbandoned: @escaping @Sendable () -> Bool = { false }
+  ) {
     var bytes = 0
+    var patterns = PatternBudget(isOfStored: areStored, isAbandoned: isAbandoned)
     for source in sources {
       let objectsBefore = objects.count
-      add(source, DocumentDecoder(source: source.name, defaultNamespace: defaultNamespace, isNamespaceFixed: isFixed))
+      var decoder = DocumentDecoder(source: source.name, defaultNamespace: defaultNamespace, isNamespaceFixed: isFixed)
+      decoder.patterns = patterns
+      add(source, &decoder)
+      if !areStored { patterns = decoder.patterns }
+      if isAbandoned() {
+        findings.append(Finding(severity: .error, code: Finding.Code.schema, source: source.name, reason: "not read in time"))
+        break
+      }
       bytes += objects[objectsBefore...].sum(\.canonical.count)
       guard bytes > ConfigLimits.changeBytesMax else { continue }
       findings.append(
@@ -98,10 +111,10 @@ public struct ChangeSet: Sendable {
     keep(decoder.findings)
   }
 
-  private mutating func add(_ source: ConfigSource, _ decoder: consuming DocumentDecoder) {
+  private mutating func add(_ source: ConfigSource, _ decoder: inout DocumentDecoder) {
     let (documents, error) = YAMLParser.parse(source.bytes)
     var errors = 0
-    for document in Self.expandLists(documents) {
+    for document in Self.expandLists(documents) where !decoder.patterns.isAbandoned() {
       let findingsBefore = decoder.findings.count
       let outcome = decoder.decode(document)
       if case .object(let object) = outcome { add(object, document, source.name) }

@@ -15,8 +15,8 @@ struct DocumentDecoder {
   /// Whether objects are forbidden to specify a namespace other than the given one.
   let isNamespaceFixed: Bool
   private let isStored: Bool
-  /// The total number of regex instructions in the documents decoded so far.
-  private var patternInstructions = 0
+  /// The cost of the regular expressions in the documents decoded so far.
+  var patterns = PatternBudget()
 
   init(source: String, defaultNamespace: String, isNamespaceFixed: Bool = false, isStored: Bool = false) {
     self.source = source
@@ -27,9 +27,9 @@ struct DocumentDecoder {
 
   mutating func decode(_ document: YAMLNode) -> Outcome {
     var report = Report(source: source, document: document, isStored: isStored)
-    report.patternInstructions = patternInstructions
+    report.patterns = patterns
     let outcome = decode(document, &report)
-    patternInstructions = report.patternInstructions
+    patterns = report.patterns
     findings += report.findings
     return outcome
   }
@@ -128,7 +128,7 @@ struct DocumentDecoder {
     let canonical = JSONText.canonical(Self.canonicalTree(document, kind: kind, namespace: meta.namespace))
     let object = MeshObject(
       key: key, meta: meta, spec: spec, canonical: canonical, unenforcedGuards: guards,
-      patternInstructions: report.patternInstructions - patternInstructions)
+      patternInstructions: report.patterns.instructions - patterns.instructions)
     if !isStored { TrustRules.check(object, into: &report) }
     return .object(object)
   }

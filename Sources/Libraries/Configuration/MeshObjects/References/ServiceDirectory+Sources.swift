@@ -7,13 +7,17 @@ extension ServiceDirectory {
     let mesh = index.mesh
     let defaults = mesh.map(Visibility.Defaults.init) ?? Visibility.Defaults()
     func objects(_ host: String) -> [StoredObject] { index.definitions(of: .host(host)).compactMap { index[$0] } }
+    var search: HostSearch?
     let source = Source(
       definitions: { host in
         objects(host).compactMap { Definition(host, of: $0, settings, defaults) }
           + (settings.registeredHosts.contains(host) ? [Definition(registered: host, settings, defaults)] : [])
       },
       rules: { host in objects(host).compactMap { Rule($0, settings, defaults) } },
-      hosts: { pattern in index.hosts(coveredBy: pattern) + settings.registeredHosts.filter { HostName.covers(pattern, $0) } })
+      hosts: { pattern in
+        if search == nil { search = HostSearch(index.definedHosts + settings.registeredHosts) }
+        return search?.hosts(coveredBy: pattern) ?? []
+      })
     self.init(
       source, domain: settings.domain, rootNamespace: mesh?.rootNamespace ?? settings.rootNamespace, teams: settings.teams,
       defaults: defaults, discovered: index.discovered)
@@ -37,9 +41,10 @@ extension ServiceDirectory {
       rules[host, default: []].append(
         input.stored(resource).flatMap { Rule($0, settings, defaults) } ?? Rule(resource, defaults))
     }
+    var search = HostSearch(Array(definitions.keys))
     let source = Source(
       definitions: { definitions[$0] ?? [] }, rules: { rules[$0] ?? [] },
-      hosts: { pattern in definitions.keys.filter { HostName.covers(pattern, $0) } })
+      hosts: { pattern in search.hosts(coveredBy: pattern) })
     self.init(
       source, domain: input.domain, rootNamespace: input.rootNamespace, teams: settings.teams, defaults: defaults,
       discovered: input.discovered)

@@ -144,29 +144,42 @@ public struct ConfigurationIndex: Sendable {
 
   /// The objects that configure a host by name or by a covering wildcard. For a wildcard, also those of the hosts it covers.
   func definitions(ofHost host: String) -> [ObjectKey] {
-    var found = definers[.host(host)] ?? []
-    for pattern in HostName.wildcards(covering: host) { found.formUnion(definers[.host(pattern)] ?? []) }
-    if host.utf8.first == ASCII.asterisk {
-      for case (.host(let other), let keys) in definers where HostName.covers(host, other) { found.formUnion(keys) }
-    }
-    return found.sorted()
+    var search: HostSearch?
+    return definitions(ofHost: host, &search).sorted()
   }
 
-  func hosts(coveredBy wildcard: String) -> [String] {
-    definers.keys.compactMap { if case .host(let host) = $0, HostName.covers(wildcard, host) { host } else { nil } }
+  /// - Parameter search: the defined hosts, which the first wildcard lists for those after it.
+  private func definitions(ofHost host: String, _ search: inout HostSearch?) -> Set<ObjectKey> {
+    var found = definers[.host(host)] ?? []
+    for pattern in HostName.wildcards(covering: host) { found.formUnion(definers[.host(pattern)] ?? []) }
+    found.formUnion(Self.keys(under: host, in: definers, &search))
+    return found
+  }
+
+  var definedHosts: [String] { Self.hosts(in: definers) }
+
+  private static func hosts(in table: [Name: Set<ObjectKey>]) -> [String] {
+    table.keys.compactMap { if case .host(let host) = $0 { host } else { nil } }
+  }
+
+  /// The objects that a table lists for the hosts under a wildcard; none for a plain host.
+  private static func keys(under host: String, in table: [Name: Set<ObjectKey>], _ search: inout HostSearch?) -> [ObjectKey] {
+    guard host.utf8.first == ASCII.asterisk else { return [] }
+    if search == nil { search = HostSearch(hosts(in: table)) }
+    return (search?.hosts(coveredBy: host) ?? []).flatMap { table[.host($0)] ?? [] }
   }
 
   /// The objects that reference a name that this object defines, or that define the same name.
   func concerned(by object: MeshObject) -> Set<ObjectKey> {
     var found: Set<ObjectKey> = []
+    var search: HostSearch?
     for name in defined(by: object) {
       found.formUnion(users[name] ?? [])
       guard case .host(let host) = name else { continue }
       if object.key.kind == .serviceEntry {
         found.formUnion(HostName.wildcards(covering: host).flatMap { users[.host($0)] ?? [] })
       }
-      guard host.utf8.first == ASCII.asterisk else { continue }
-      for case (.host(let other), let keys) in users where HostName.covers(host, other) { found.formUnion(keys) }
+      found.formUnion(Self.keys(under: host, in: users, &search))
     }
     return found
   }
@@ -174,9 +187,10 @@ public struct ConfigurationIndex: Sendable {
   /// The objects that this object references, and those that share an index key with it.
   func related(to object: MeshObject) -> Set<ObjectKey> {
     var found: Set<ObjectKey> = []
+    var search: HostSearch?
     for name in defined(by: object) + used(by: object) {
       switch name {
-      case .host(let host): found.formUnion(definitions(ofHost: host))
+      case .host(let host): found.formUnion(definitions(ofHost: host, &search))
       case .domain, .serviceName, .policies, .withoutSidecars, .waypoint, .exports, .logins: break
       default: found.formUnion(definers[name] ?? [])
       }

@@ -68,11 +68,13 @@ enum ServiceEntryRules {
 
   private static func checkPorts(_ entry: ServiceEntry, into report: inout Report) {
     let path = FieldPath.spec / "ports"
+    var numbers: Set<Int> = []
+    var names: Set<String> = []
     for (index, port) in entry.ports.enumerated() {
-      if entry.ports[..<index].contains(where: { $0.number == port.number }) {
+      if !numbers.insert(Int(port.number)).inserted {
         report.error(path[index] / "number", "port number cannot be duplicated: \(port.number)")
       }
-      if entry.ports[..<index].contains(where: { $0.name == port.name }) {
+      if !names.insert(port.name).inserted {
         report.error(path[index] / "name", "the port name '\(port.name.prefix(80))' stands twice")
       }
       let isTCP = !httpNames.contains(port.protocol) && !tlsNames.contains(port.protocol)

@@ -38,6 +38,7 @@ enum VirtualServiceRules {
     let hosts = service.hosts.map { $0.lowercased() }
     // Different names without a wildcard never overlap.
     let cannotOverlap = Set(hosts).count == hosts.count && !hosts.contains { $0.hasPrefix("*") }
+    var search = HostSearch(hosts)
     for (index, host) in service.hosts.enumerated() where !report.isFull {
       if host == "*" && appliesToMesh(service) {
         report.error(path[index], "wildcard host * is not allowed for virtual services bound to the mesh gateway")
@@ -45,7 +46,8 @@ enum VirtualServiceRules {
         report.error(path[index], "'\(host.prefix(80))' is not a host name")
       }
       if cannotOverlap { continue }
-      for (other, lowered) in zip(service.hosts[..<index], hosts) where HostName.overlap(hosts[index], lowered) {
+      for earlier in search.positions(overlapping: hosts[index]) where earlier < index {
+        let other: String = service.hosts[earlier]
         report.error(path[index], "duplicate hosts: '\(host.prefix(80))' overlaps '\(other.prefix(80))'")
       }
     }
@@ -72,6 +74,8 @@ enum VirtualServiceRules {
   }
 
   private static func checkTLS(_ service: VirtualService, into report: inout Report) {
+    guard !service.tls.isEmpty else { return }
+    var hosts = HostSearch(service.hosts.map { $0.lowercased() })
     for (index, route) in service.tls.enumerated() {
       let path = (FieldPath.spec / "tls")[index]
       if route.match.isEmpty { report.error(path / "match", "TLS route must have at least one match condition") }
@@ -80,7 +84,7 @@ enum VirtualServiceRules {
         let matchPath = (path / "match")[position]
         if match.sniHosts.isEmpty { report.error(matchPath / "sniHosts", "TLS match must have at least one SNI host") }
         for (sni, host) in match.sniHosts.enumerated() {
-          checkSNI(host, at: (matchPath / "sniHosts")[sni], of: service, into: &report)
+          checkSNI(host, at: (matchPath / "sniHosts")[sni], of: service, &hosts, into: &report)
         }
         checkConditions(match.conditions, at: matchPath, into: &report)
       }
@@ -91,12 +95,14 @@ enum VirtualServiceRules {
     }
   }
 
-  private static func checkSNI(_ host: String, at path: FieldPath, of service: VirtualService, into report: inout Report) {
+  private static func checkSNI(
+    _ host: String, at path: FieldPath, of service: VirtualService, _ hosts: inout HostSearch, into report: inout Report
+  ) {
     if AddressForm.isAddress(host) {
       report.warning(path, "an IP address is not a server name: clients send none for it")
     } else if !isHost(host, of: service) {
       report.error(path, "'\(host.prefix(80))' is not a host name")
-    } else if !service.hosts.contains(where: { HostName.covers($0.lowercased(), host.lowercased()) }) {
+    } else if !hosts.hosts(overlapping: host.lowercased()).contains(where: { HostName.covers($0, host.lowercased()) }) {
       report.error(path, "SNI host \(host.prefix(80)) is not a compatible subset of any of the virtual service hosts")
     }
   }

@@ -21,8 +21,8 @@ struct AnalysisSource {
 
   /// - Parameter query: with `hosts=all`, the result also lists the reachable ports of the other nodes.
   func live(_ query: QueryParameters) async throws -> LiveConfiguration {
-    let objects = cluster.view.control.sortedObjects.compactMap { _, stored in
-      (try? MeshObject.decode(canonical: stored.bytes))?.yaml
+    let objects: [String] = try await LongWork.run { [control = cluster.view.control] _ in
+      control.sortedObjects.compactMap { _, stored in (try? MeshObject.decode(canonical: stored.bytes))?.yaml }
     }
     let reachable = await nodeInspection.reachablePorts(ofAllNodes: query["hosts"] == "all")
     var live = await facts()

@@ -57,6 +57,8 @@ struct ConfigurationChanges {
   func change(_ change: ConfigChange, wait: Bool, milliseconds: Int, auditsDenial: Bool = false) async throws -> ApplyReport {
     let started = ContinuousClock.now
     let deadline = started + .milliseconds(max(1, min(milliseconds, 600_000)))
+    var change = change
+    change.deadline = deadline
     let access = await AccessChange.of(change, in: snapshots)
     let reply: ConfigReply
     do { reply = try await configurationClient.submit(change, deadline: deadline) } catch let error as MeshError {

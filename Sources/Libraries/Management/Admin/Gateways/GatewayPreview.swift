@@ -15,7 +15,7 @@ struct GatewayPreview {
 
   func answer(_ request: GatewayPreviewRequest) async throws -> GatewayPreviewAnswer {
     let view = cluster.view
-    let changeSet = ChangeSet(request.sources)
+    let changeSet = try await ChangeSet.read(request.sources)
     if changeSet.hasErrors {
       throw AdminFailure(
         code: .invalid, message: "refused; nothing was changed", findings: changeSet.findings.map(FindingInfo.init))
@@ -25,11 +25,14 @@ struct GatewayPreview {
       throw AdminFailure.invalid(
         "this node cannot compile the whole configuration now; see mesh-node status, or use another node")
     }
-    var decoded = await snapshots.decoded
-    let objects = decoded.objects(of: view.control, secrets: cluster.secrets)
-    let versions = run.versions(of: objects, writing: changeSet.objects, deleting: request.deleted)
+    let served = await snapshots.decoded
     let teams = view.control.rights.teamNames.subtracting([request.namespace])
-    let comparer = ReachComparer(versions, hosts: request.hosts, ignoring: teams)
-    return GatewayPreviewAnswer(comparison: comparer.resultAmongAllHosts, teams: teams.sorted())
+    return try await LongWork.run { [secrets = cluster.secrets] _ in
+      var decoded = served
+      let objects = decoded.objects(of: view.control, secrets: secrets)
+      let versions = run.versions(of: objects, writing: changeSet.objects, deleting: request.deleted)
+      let comparer = ReachComparer(versions, hosts: request.hosts, ignoring: teams)
+      return GatewayPreviewAnswer(comparison: comparer.resultAmongAllHosts, teams: teams.sorted())
+    }
   }
 }

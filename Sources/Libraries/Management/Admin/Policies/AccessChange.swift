@@ -19,15 +19,16 @@ struct AccessChange: Sendable {
 
   /// Nil for a change that touches no policy. Has to be called before the change is submitted.
   static func of(_ change: ConfigChange, in snapshots: SnapshotPublisher) async -> AccessChange? {
-    func objects(_ sources: [ConfigSource]) -> [MeshObject] {
-      sources.contains(where: mayHavePolicies) ? ChangeSet(sources, defaultNamespace: change.namespace).objects : []
+    func objects(_ sources: [ConfigSource]) async -> [MeshObject] {
+      guard sources.contains(where: mayHavePolicies) else { return [] }
+      return (try? await ChangeSet.read(sources, in: change.namespace, until: change.deadline))?.objects ?? []
     }
     var added = [StoredObject]()
     var removed = [ObjectKey]()
     switch change.operation {
-    case .apply(let sources, _): added = objects(sources).map { StoredObject($0, created: .max) }
+    case .apply(let sources, _): added = await objects(sources).map { StoredObject($0, created: .max) }
     case .delete(let names, let sources, _):
-      removed = objects(sources).map(\.key)
+      removed = await objects(sources).map(\.key)
       removed += names.compactMap { name in
         ObjectKind(named: name.kind).map { ObjectKey(kind: $0, namespace: name.namespace, name: name.name) }
       }

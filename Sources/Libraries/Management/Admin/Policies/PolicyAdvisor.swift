@@ -121,7 +121,7 @@ struct PolicyAdvisor {
   }
 
   func checkPolicies(_ request: PolicyCheckRequest) async throws -> PolicyCheckAnswer {
-    let changes = ChangeSet(request.sources, defaultNamespace: request.namespace)
+    let changes = try await ChangeSet.read(request.sources, in: request.namespace)
     guard !changes.hasErrors else {
       throw AdminFailure(
         code: .invalid, message: "these objects cannot be applied", findings: changes.findings.map(FindingInfo.init))

@@ -221,7 +221,10 @@ struct ObjectWriter {
   private mutating func commit(_ transaction: Transaction, about name: ObjectName, isDryRun: Bool) async throws -> Bool {
     guard !transaction.isEmpty else { return true }
     let change = try transaction.change(author: "\(user.name) at node \(node.cluster.local.name)", isDryRun: isDryRun)
-    let reply = try await node.configuration.submit(change, deadline: .now + KubernetesLimits.writeTimeout)
+    let deadline = ContinuousClock.now + KubernetesLimits.writeTimeout
+    var timed: ConfigChange = change
+    timed.deadline = deadline
+    let reply = try await node.configuration.submit(timed, deadline: deadline)
     let findings = user.visible(reply.findings)
     guard reply.isAccepted || reply.findings.contains(where: { $0.code == Finding.Code.conflict }) else {
       let errors = findings.filter { $0.severity == .error }

@@ -26,7 +26,7 @@ public struct ConfigurationAnalysis {
       input.use(credentialProblems: live.credentialProblems)
       for source in [ConfigSource(name: "", text: live.registry)] + stored { input.add(source) }
       let replaced = Set(changes.objects.map(\.key.description))
-      let present = ChangeSet(stored)
+      let present = ChangeSet(stored, areStored: true)
       storedObjects = present.objects
       admissionFindings = (present.findings + live.teamFindings).filter { !replaced.contains($0.object) }
       // Use the compiler's findings only without files, since the files may fix them.

@@ -95,7 +95,7 @@ extension VirtualService.TextMatch: FieldDecodable {
     } else if let regex {
       // `*` is not valid RE2, but Istio treats it as a presence match wherever such a match is allowed.
       self = regex == "*" ? .present : .regex(regex)
-      if regex != "*" { fields.checkPattern("regex", regex) }
+      if regex != "*" { fields.checkPatternText("regex", regex) }
     } else {
       self = .present
     }

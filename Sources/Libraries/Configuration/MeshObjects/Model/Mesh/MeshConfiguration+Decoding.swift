@@ -248,11 +248,8 @@ extension ProxyDefaults: FieldDecodable {
 
   private static func checkStatsMatcher(_ fields: inout Fields) {
     for name in ["inclusionPrefixes", "inclusionSuffixes"] { _ = fields.strings(name) }
-    for (index, pattern) in fields.strings("inclusionRegexps").enumerated()
-    where fields.admitPattern("inclusionRegexps", pattern) {
-      do throws(PatternError) { _ = try Pattern(pattern) } catch {
-        fields.report.error((fields.path / "inclusionRegexps")[index], error.reason)
-      }
+    for (index, pattern) in fields.strings("inclusionRegexps").enumerated() {
+      fields.checkPatternText("inclusionRegexps", pattern, at: (fields.path / "inclusionRegexps")[index])
     }
   }
 

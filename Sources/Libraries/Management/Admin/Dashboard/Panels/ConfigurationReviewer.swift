@@ -19,14 +19,14 @@ struct ConfigurationReviewer {
   }
 
   func analyze(_ control: ControlState) async -> ConfigurationReview.Findings {
-    // Each object is a separate source, so that line numbers are relative to its own YAML.
-    let sources = control.sortedObjects.map { key, stored in
-      ConfigSource(name: ShownDifference.id(of: key), text: StoredDifference.text(key, stored.bytes))
+    let live: LiveConfiguration = await analysisSource.facts()
+    let findings: [Finding]? = try? await LongWork.run { [now = clock.seconds] _ in
+      // Each object is a separate source, so that line numbers are relative to its own YAML.
+      let sources = control.sortedObjects.map { key, stored in
+        ConfigSource(name: ShownDifference.id(of: key), text: StoredDifference.text(key, stored.bytes))
+      }
+      return ConfigurationAnalysis(live: live, stored: sources, now: now).findings().filter { $0.severity >= .warning }
     }
-    let analysis = ConfigurationAnalysis(
-      live: await analysisSource.facts(), stored: sources, now: clock.seconds)
-    return Dictionary(grouping: analysis.findings().filter { $0.severity >= .warning }) {
-      $0.source.isEmpty ? $0.object : $0.source
-    }
+    return Dictionary(grouping: findings ?? []) { $0.source.isEmpty ? $0.object : $0.source }
   }
 }
