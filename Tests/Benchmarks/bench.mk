@@ -51,6 +51,11 @@ bench-failover: build ## what a lost host costs, beside HAProxy, etcd and serf: 
 	scripts/test/with-xds-clients Tests/Benchmarks/nodes/failover_bench.py $(RELEASE)/mesh-node $(if $(ONLY),--only $(ONLY)) \
 	  $(if $(MINUTES),--minutes $(MINUTES))
 
+bench-neighbours: load ## a healthy service beside sick ones, also through HAProxy and Envoy: ONLY=row, PROXY=name, LENGTH=seconds a cell, OUTPUT=json (root)
+	@scripts/install/tools haproxy ip openssl
+	scripts/test/with-xds-clients Tests/Benchmarks/nodes/neighbours_bench.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load \
+	  $(addprefix --only=,$(ONLY)) $(addprefix --proxy=,$(PROXY)) $(if $(LENGTH),--seconds $(LENGTH)) $(if $(OUTPUT),-o $(OUTPUT))
+
 overhead: load ## the CPU that authorization rules and tracing add to a request
 	$(call python) Tests/Benchmarks/Load/overhead.py $(RELEASE)/mesh-node $(RELEASE)/mesh-load
 

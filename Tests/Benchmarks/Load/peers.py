@@ -537,7 +537,7 @@ def envoy_address(host, port):
     return {"socket_address": {"address": host, "port_value": port}}
 
 
-def envoy_type(name, **fields):
+def envoy_type(name, /, **fields):
     return {"@type": f"type.googleapis.com/envoy.{name}", **fields}
 
 
