@@ -91,8 +91,7 @@ extension NodeParts {
       options.accessLog = { access.add(calls: $0) }
     }
     if let audit { options.auditLog = { audit.output.add(calls: $0) } }
-    options.ranOutOfFiles = { [log] in log.error(OpenFiles.shortage) }
-    options.ranOutOfMemory = { [log] in log.error(ProxyProblems.memoryShortage) }
+    options.ranShort = { [log] in log.error(ProxyProblems.text(of: $0)) }
     let receivers = ReceiverLog(log)
     options.receiverChanged = { receivers.note($0, isFailing: $1) }
     options.filterLog = { [log] line, isWarning in if isWarning { log.warning(line) } else { log.info(line) } }

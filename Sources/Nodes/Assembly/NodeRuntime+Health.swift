@@ -45,7 +45,7 @@ extension NodeRuntime {
       if isResuming { return [starting("the node waits for its workloads to register again")] }
       var problems = (snapshots.crashWatch?.reasonsNotReady ?? []).map { Problem(.compilerFailure, $0) }
       if await proxy.isStalled() { problems.append(Problem(.proxyStalled, "a thread of the proxy stands still")) }
-      if proxy.descriptorPressure == .exhausted {
+      if proxy.isOutOfFiles {
         problems.append(Problem(.outOfFiles, OpenFiles.shortage, severity: .notReady))
       }
       guard let serving = await snapshots.serving else { return problems + [starting("the proxy has no snapshot yet")] }

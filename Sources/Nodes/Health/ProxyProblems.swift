@@ -11,18 +11,18 @@ import Telemetry
 
 /// What keeps the proxy from doing all that the configuration says, although the node is ready.
 struct ProxyProblems: NodeComponent {
-  static let memoryShortage: String = "the node is short of memory, so it resets stalled streams or refuses calls"
-
   let cluster: ClusterRuntime
   let proxy: ProxyRuntime
   let snapshots: SnapshotPublisher
 
-  private var memory: Problem? {
-    switch proxy.memoryPressure {
-    case .enough: nil
-    case .short: Problem(.shortOfMemory, "the node is near its limit of memory", severity: .warning)
-    case .exhausted: Problem(.shortOfMemory, Self.memoryShortage)
-    }
+  static func text(of shortage: ShortageReport) -> String { Problem(shortage).text }
+
+  private var shortages: [Problem] {
+    // A node without any descriptor says so among the reasons why it is not ready.
+    let reports = proxy.shortages.filter { $0.limit != .files || $0.service != nil || !proxy.isOutOfFiles }
+    let problems: [Problem] = reports.map { Problem($0) }
+    guard proxy.isNearMemoryLimit, !reports.contains(where: { $0.limit == .memory }) else { return problems }
+    return problems + [Problem(.shortOfMemory, "the node is near its limit of memory", severity: .warning)]
   }
 
   private func hasSecret(named name: Substring) -> Bool {
@@ -41,9 +41,7 @@ struct ProxyProblems: NodeComponent {
         .telemetryExport, "this node has no workload in whose name it could call \(receiver)",
         remedy: "scrape its /metrics instead")
     }
-    var resources = proxy.tlsProblems(hasSecret: hasSecret).map { Problem(.tlsFiles, $0) }
-    if proxy.descriptorPressure == .short { resources.append(Problem(.outOfFiles, OpenFiles.shortage)) }
-    if let memory { resources.append(memory) }
+    let resources = proxy.tlsProblems(hasSecret: hasSecret).map { Problem(.tlsFiles, $0) } + shortages
     guard let serving = await snapshots.serving else { return filters + receivers + resources }
     let others = Set(serving.listeners.filter { $0.error != nil && !$0.listener.decidesReadiness }.map(\.listener.name))
     let ports = serving.unopened.filter { others.contains($0.address) || $0.address.hasSuffix("/udp") }.map {
@@ -57,4 +55,28 @@ struct ProxyProblems: NodeComponent {
   }
 
   func metrics() async -> [MetricFamily] { await ResponsePolicyMetrics.families(of: snapshots.serving, in: cluster.view) }
+}
+
+extension Problem {
+  fileprivate init(_ shortage: ShortageReport) {
+    switch shortage.limit {
+    case .files: self.init(.outOfFiles, OpenFiles.shortage)
+    case .memory: self.init(.shortOfMemory, "the node is short of memory, so it resets stalled streams or refuses calls")
+    case .connections(let limit):
+      self.init(
+        .outOfFiles, "the node is out of connections, so it refuses calls (its limit is \(limit))",
+        remedy: "raise the limit: limits.connections, which follows LimitNOFILE unless it is set")
+    case .connectionsPerSource(let limit, let address):
+      self.init(
+        .outOfFiles, "\(address) has all the connections that one address may have, so the node refuses calls (\(limit))",
+        remedy: "raise the limit: limits.connectionsPerSource")
+    }
+    service = shortage.service
+    if let service {
+      text = "\(service) holds the most, and \(text)"
+      remedy = remedy.map { "see whether \(service) or its clients hang; otherwise \($0)" }
+    } else if shortage.isOfWaitingClients {
+      text = "clients that send no request hold the most, and \(text)"
+    }
+  }
 }

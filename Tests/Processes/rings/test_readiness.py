@@ -192,6 +192,21 @@ def test_upstream_connections_leave_the_reserve_to_the_node(lab):
     eventually(lambda: "out_of_files" in codes(lab), "status answers, and says it", 60)
 
 
+def test_a_service_that_hangs_pays_for_the_connections_that_it_holds(lab):
+    lab.prefixes["n1"] = ["prlimit", "--nofile=256"]
+    lab.open()
+    lab.serve(9002, answering(b"")).socket.listen(512)
+    lab.run("sick", 9002, [], "n1")
+    lab.await_healthy("sick")
+    lab.apply(route({"match": [{"uri": {"prefix": "/sick"}}], "route": [{"destination": {"host": "sick"}}]}, TO_APP))
+    with contextlib.ExitStack() as clients:
+        for _ in range(300):
+            clients.enter_context(socket.create_connection((lab.address, GATEWAY_PORT))).sendall(b"GET /sick HTTP/1.1\r\nhost: a\r\n\r\n")
+        assert calls(lab, 50) == {200}
+        assert "default/sick holds the most" in lab.command("status", check=False)
+    eventually(lambda: "out_of_files" not in codes(lab), "the problem ends with the shortage", 60)
+
+
 def test_a_node_without_any_descriptor_lives_and_says_so(lab):
     def pause_again_and_again() -> None:
         # The runtime looks at its threads only while work waits, as on a busy host.

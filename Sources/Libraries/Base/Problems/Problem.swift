@@ -43,6 +43,8 @@ public struct Problem: Sendable, Hashable, Codable {
   public var remedy: String?
   /// True if a periodic probe of the host found the problem. `check` repeats that probe.
   public var probed: Bool?
+  /// The service that causes the problem, as `namespace/name`.
+  public var service: String?
 
   /// The code supplies the severity and the remedy, unless they are given.
   public init(_ code: Code, _ text: String, severity: Severity? = nil, scope: Scope = .node, remedy: String? = nil) {

@@ -103,17 +103,17 @@ extension Problem.Code {
     case .outOfFiles:
       Entry(
         .error,
-        "The node refuses connections for lack of file descriptors. While no descriptor is left for a client's "
-          + "connection, the node also reports that it is not ready.",
+        "The node refuses or ends calls at its limit of open files, `connections` or `connectionsPerSource`, and names "
+          + "the service that holds the most. While no descriptor can be freed for a client, the node is also not ready.",
         advice:
-          "Raise `LimitNOFILE` in the node's systemd unit. To raise the limit without a restart, run `prlimit --pid PID "
-          + "--nofile=N`.",
+          "See whether that service or its clients hang. Otherwise raise the limit that the message names. For open files, "
+          + "that is `LimitNOFILE` in the node's systemd unit, or `prlimit --pid PID --nofile=N` without a restart.",
         remedy: "raise the limit: LimitNOFILE in the unit of systemd, or prlimit for the running node")
     case .shortOfMemory:
       Entry(
         .error,
-        "The node is near its memory limit, and resets stalled streams or refuses calls. If the node is near the limit "
-          + "but does not yet reset streams or refuse calls, the level is warning.",
+        "The node is near its memory limit, and resets stalled streams or refuses calls. It names the service that "
+          + "holds the most. If the node is near the limit but does not yet reset streams or refuse calls, the level is warning.",
         advice:
           "Raise `memoryMegabytes` or the limit of the control group, or find the clients that do not read the data "
           + "sent to them.",

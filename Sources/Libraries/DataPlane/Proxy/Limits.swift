@@ -274,10 +274,8 @@ public struct ProxyOptions: Sendable {
   public var receiverChanged: (@Sendable (_ receiver: String, _ isFailing: Bool) -> Void)?
   /// Takes the log lines of plug-ins and scripts, on worker threads.
   public var filterLog: (@Sendable (_ line: String, _ isWarning: Bool) -> Void)?
-  /// Called on a worker when a shortage of file descriptors begins.
-  public var ranOutOfFiles: (@Sendable () -> Void)?
-  /// Called on a worker when the node begins to reset or refuse calls for lack of memory.
-  public var ranOutOfMemory: (@Sendable () -> Void)?
+  /// Called on a worker when the node begins to refuse or end calls at a limit.
+  public var ranShort: (@Sendable (ShortageReport) -> Void)?
   /// Keeps a record of who called what, from which policies are made.
   public var recordsCalls = true
   /// Whether to reject endpoints that are this process's own Unix sockets, whose clients get the node owner's rights.

@@ -61,15 +61,13 @@ public final class ProxyRuntime: Sendable {
       }
       let bound = LoopBound(worker, on: loop)
       try loop.start()
-      loop.post {
-        bound.value.install(first)
-        if index == 0 { bound.value.shedder.watchHost() }
-      }
+      loop.post { bound.value.install(first) }
       workers.append(bound)
     }
     self.workers = workers
     let all = workers
     for worker in workers { worker.loop.post { worker.value.meet(all) } }
+    all[0].loop.post { all[0].value.shedder.watchHost() }
   }
 
   /// Who listens at an undeclared port of this host.
@@ -410,8 +408,10 @@ public final class ProxyRuntime: Sendable {
   /// Whether any worker is stalled, for whatever reason. Each must respond on its own thread.
   public func isStalled() async -> Bool { await observe { _ in true }.isEmpty }
 
-  public var descriptorPressure: DescriptorPressure { overload.files.supply(at: EventLoop.monotonicNow()) }
-  public var memoryPressure: MemoryPressure { overload.memoryPressure(at: EventLoop.monotonicNow()) }
+  public var shortages: [ShortageReport] { overload.reports(at: EventLoop.monotonicNow()) }
+  /// Whether no file descriptor is left for a new client, and none can be freed.
+  public var isOutOfFiles: Bool { overload.isOutOfFiles(at: EventLoop.monotonicNow()) }
+  public var isNearMemoryLimit: Bool { overload.level > .normal }
 
   private func onEachWorker(_ body: @escaping @Sendable (Worker) -> Void) async {
     _ = await collect { body($0) }

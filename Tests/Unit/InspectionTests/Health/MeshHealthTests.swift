@@ -251,6 +251,15 @@ import Testing
     #expect(mesh.health.problems.isEmpty)
   }
 
+  @Test func `a shortage is the problem of the service that holds the most, even of one without traffic`() {
+    var mesh = Mesh()
+    var shortage = Problem(.outOfFiles, "full")
+    shortage.service = "default/sick"
+    mesh.facts.hostProblems = [MeshHealth.Facts.HostProblem(shortage, at: ["n1"])]
+    mesh.call("reviews", "ratings", 100, failures: 100)
+    #expect(mesh.health.problems.map(\.service) == ["default/sick", "default/ratings"])
+  }
+
   @Test func `errors come before warnings, and two services that fail by each other are shown`() {
     var mesh = Mesh()
     mesh.facts.hostProblems = [MeshHealth.Facts.HostProblem(Problem(.auditLog, "full"), at: ["n1"])]

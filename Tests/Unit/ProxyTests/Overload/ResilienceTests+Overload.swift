@@ -31,31 +31,26 @@ import Testing
     #expect(guardian().measured(memoryBytes: bytes).rawValue == level)
   }
 
-  @Test func `connections are counted for the node and for each source`() {
-    let guardian = guardian(connections: 3, perSource: 2)
-    for _ in 0..<2 {
-      #expect(guardian.admission(from: source, descriptor: 9) == .admitted)
-      guardian.began(from: source)
-    }
-    #expect(guardian.admission(from: source, descriptor: 9) == .sourceFull)
-    #expect(guardian.admission(from: IPAddress("192.0.2.8"), descriptor: 9) == .admitted)
-    guardian.began(from: IPAddress.loopback)
-    #expect(guardian.admission(from: IPAddress("192.0.2.8"), descriptor: 9) == .full)
+  @Test func `connections are counted for the node and for each source`() throws {
+    let guardian = guardian(connections: 4, perSource: 2)
+    let source = try #require(self.source)
+    #expect((0..<3).map { _ in guardian.began(from: source) } == [false, false, true])
+    #expect(guardian.supply(of: .source(source)).excess == 1)
+    #expect((0..<2).map { _ in guardian.began(from: IPAddress("192.0.2.8")) } == [false, true])
+    #expect(guardian.supply(of: .connections).excess == 1)
     guardian.ended(from: source)
-    #expect(guardian.admission(from: source, descriptor: 9) == .admitted)
+    #expect(guardian.supply(of: .source(source)).excess == 0 && guardian.supply(of: .connections).excess == 0)
   }
 
   @Test func `programs of this host have no share of their own`() {
     let guardian = guardian(perSource: 1)
-    for _ in 0..<5 {
-      #expect(guardian.admission(from: .loopback, descriptor: 9) == .admitted)
-      guardian.began(from: .loopback)
-    }
+    for _ in 0..<5 { #expect(!guardian.began(from: .loopback)) }
   }
 
   @Test func `descriptors near the limit are kept for the cluster`() {
-    #expect(guardian(descriptors: 64).admission(from: source, descriptor: 63) == .admitted)
-    #expect(guardian(descriptors: 64).admission(from: source, descriptor: 64) == .full)
+    let files = guardian(descriptors: 64).files
+    #expect(files.admits(63) && !files.admits(64))
+    #expect(files.admits(upstream: 319) && !files.admits(upstream: 320))
   }
 
   @Test func `the process's own limits are sound`() {

@@ -131,7 +131,7 @@ public struct MetricCatalogue: Sendable {
   public let meshProxyRequestsTotal: Metric = Metric(.counter, "mesh_proxy_requests_total", "Requests taken by the proxy.")
   public let meshProxyRetriesTotal: Metric = Metric(.counter, "mesh_proxy_retries_total", "Tries after the first.")
   public let meshProxyStreamsDroppedTotal: Metric = Metric(
-    .counter, "mesh_proxy_streams_dropped_total", "Stalled streams reset while memory was short.")
+    .counter, "mesh_proxy_streams_dropped_total", "Calls ended to make room at a limit.")
   public let meshProxyUpstreamHandshakesResumedTotal: Metric = Metric(
     .counter, "mesh_proxy_upstream_handshakes_resumed_total",
     "TLS handshakes with servers and other nodes that continued an earlier session.")

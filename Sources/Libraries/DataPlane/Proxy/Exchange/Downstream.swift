@@ -1,5 +1,6 @@
 import HTTP2
 import HTTPCodec
+import Networking
 import Primitives
 
 /// The client's side of one request: an HTTP/2 stream, or an HTTP/1 connection for the duration of that request. The exchange
@@ -43,6 +44,8 @@ protocol Downstream: AnyObject {
   /// Aborts a response in flight. Bytes already written are sent, but the client always sees it as truncated. An HTTP/2 client
   /// gets the error code.
   func abort(_ code: HTTP2Code)
+  /// Resets the stream or connection at once, and frees the bytes that the client has not taken.
+  func drop()
 }
 
 extension Downstream {
@@ -71,13 +74,14 @@ protocol ClientConnection: AnyObject {
   func process()
   /// Switches to a new serving state, so that an idle connection does not keep the old one alive.
   func adopt(_ state: ServingState)
-  /// Since when the connection has been idle or receiving a request too slowly; nil if it is busy.
-  var evictableSince: Instant? { get }
+  /// Adds what the node holds for this connection and its streams.
+  func report(to census: inout Census)
   /// The number of requests in flight.
   var requestsUnderWay: Int { get }
   /// The connection does the filtering, so that a sweep allocates nothing for the exchanges that it passes over.
   func exchanges(where isWanted: (Exchange) -> Bool) -> [Exchange]
-  var backlogs: [Backlog] { get }
+  /// The address against whose limit the connection counts. It must not change while the worker has the connection.
+  var countedSource: IPAddress? { get }
   /// Whether this is a UDP flow.
   var isFlow: Bool { get }
   /// Called when the listener closes: finishes requests in flight, and tells the client to connect elsewhere.

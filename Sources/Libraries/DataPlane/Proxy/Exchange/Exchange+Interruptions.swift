@@ -4,7 +4,7 @@ import Primitives
 import Telemetry
 import Traffic
 
-// How an exchange ends before its response is whole: by a timer, a failed upstream, a lack of memory, or the client.
+// How an exchange ends before its response is whole: by a timer, a failed upstream, or the client.
 extension Exchange {
   /// Ends a request whose overall timeout has expired: with a local reply, or by cutting a response that has already begun.
   func timedOut(_ error: ProxyError) {
@@ -71,17 +71,6 @@ extension Exchange {
     dropUpstream()
     finish()
     client?.abort(code)
-  }
-
-  /// The client's side drops the stream, because it has stalled while memory is short.
-  func dropForMemory() {
-    guard !phase.isIdle else { return }
-    if let tunnel, upgraded == nil { return tunnel.dropForMemory() }
-    info.flags.insert(.overloadManager)
-    info.details = OverloadLimits.droppedDetails
-    if let upgraded { return upgraded.close() }
-    dropUpstream()
-    finish()
   }
 
   /// Called when the client's stream or connection has ended. Cancels the request's work and frees its resources.

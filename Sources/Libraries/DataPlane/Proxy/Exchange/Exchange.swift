@@ -118,7 +118,6 @@ final class Exchange: UpstreamObserver, TimerHandler {
   func begin(at firstByte: Instant) {
     reset(at: firstByte)
     worker.counters.requests += 1
-    guard worker.shared.overload.level < .overloaded else { return reply(.overloaded) }
     guard identify() else { return }
     if head.method == .connect { return ConnectRequest(exchange: self).open() }
     if let managers = state.managers, !applyManager(from: managers) { return }
@@ -564,6 +563,7 @@ final class Exchange: UpstreamObserver, TimerHandler {
 
   /// Picks the endpoint for this attempt and obtains a connection to it.
   func beginAttempt() {
+    if worker.shared.overload.isShort, refuseForShortage() { return }
     if let managed, !managed.mayBeginAttempt() { return }
     phase.beginAttempt()
     attempt.isReady = false
@@ -1004,7 +1004,12 @@ final class Exchange: UpstreamObserver, TimerHandler {
       guard let opened else { return waitForConnection(policy) }
       attach(opened.upstream, isReady: opened.isReady)
     } catch {
-      cannotConnect(to: address, error)
+      guard error == .outOfFiles, worker.shedder.awaitsFiles(forCallSince: info.began) else {
+        return cannotConnect(to: address, error)
+      }
+      undoAttempt(wakingOthers: false)
+      timers.perTry.cancel(on: worker.loop)
+      pause(OverloadLimits.connectRetry, then: .retry)
     }
   }
 

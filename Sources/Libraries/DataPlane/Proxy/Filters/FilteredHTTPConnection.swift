@@ -127,7 +127,11 @@ final class FilteredHTTPConnection: ClientConnection, FilteredConnection, TCPEnd
     finish()
   }
 
-  var evictableSince: Instant? { relay == nil || isServerGone ? lastMoved : nil }
+  /// While the HTTP server has its end of the socket pair, it reports the connection, and ending that ends this.
+  func report(to census: inout Census) {
+    if relay == nil || isServerGone { census.addSilent(caller, on: client.plainDescriptor, since: lastMoved, end: close) }
+  }
+
   func process() {}
   func adopt(_ state: ServingState) {}
   func drain() { if relay == nil { restartTimer(after: ProxyLimits.drainIdle) } }

@@ -455,36 +455,41 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
     leaveWorker()
   }
 
-  var evictableSince: Instant? {
-    if phase == .exchange, let exchange { return !decoder.isComplete && exchange.bodyIsTooSlow ? exchange.info.began : nil }
-    let awaitsHeadOfClient = phase == .head && caller.port.listener.kind != .meshInbound
-    return awaitsHeadOfClient || phase == .handshake || phase == .lingering ? waitsSince : nil
-  }
-
   var requestsUnderWay: Int { phase == .exchange ? 1 : 0 }
   func exchanges(where isWanted: (Exchange) -> Bool) -> [Exchange] { exchange.map { isWanted($0) ? [$0] : [] } ?? [] }
 
-  // MARK: Memory
+  // MARK: Shortages
 
-  var backlogs: [Backlog] {
-    guard phase == .exchange, let exchange else { return [] }
-    let now = worker.loop.now
-    let standstill: Duration
-    if output.pending > ProxyLimits.outputLowWater, deadline != .distantFuture {
+  func report(to census: inout Census) {
+    let unsent: Int = output.pending + census.unsentBytes(on: stream.descriptor)
+    let waited: Duration = census.now - waitsSince
+    // A response may be complete for the node, and still wait for its client in the buffers.
+    let isDelivering: Bool = !output.isEmpty || unsent > ProxyLimits.outputLowWater
+    if phase == .exchange || isDelivering {
+      let end: () -> Void = { [self] in
+        if phase == .exchange { exchange?.shed() }
+        if isDelivering { drop() } else { close() }
+      }
+      let unknown = Holding(holder: .waitingClients, use: .call, standstill: waited, age: waited, files: 0, end: end)
+      var holding: Holding = exchange?.holding(in: census, end: end) ?? unknown
+      holding.connections = 1
+      holding.files += 1
+      holding.queuedBytes += unsent + census.unreadBytes(on: stream.descriptor)
       // Ask the kernel when the client last read: a full socket becomes writable only after a third of it has drained.
-      standstill = Socket.sending(on: stream.descriptor)?.timeSinceLastData ?? timeWithoutProgress - (deadline - now)
-    } else if (exchange.attempt.upstream?.pendingOutput ?? 0) > ProxyLimits.outputLowWater {
-      standstill = now - exchange.body.movedAt
-    } else {
-      return []
+      if isDelivering, let sending = Socket.sending(on: stream.descriptor) { holding.standstill = sending.timeSinceLastData }
+      return census.add(holding, of: caller)
     }
-    let heldBytes = exchange.attempt.upstream?.heldBytes ?? 0
-    let backlog = Backlog(standstill: standstill, age: now - exchange.info.began, heldBytes: heldBytes) { [self] in
-      exchange.dropForMemory()
-      wasAborted = true
-      close()
+    if phase == .closing || phase == .lingering {
+      return census.add(Holding(holder: .waitingClients, use: .spent, standstill: waited, end: close), of: caller)
     }
-    return [backlog]
+    // A request of another node may be in transit.
+    if phase == .head, caller.port.isMeshInbound { return }
+    if headBegan != .zero || mayBeHTTP2 {
+      let isFirst: Bool = (exchange?.serial ?? 0) == 0
+      return census.addSilent(caller, on: isFirst ? stream.descriptor : nil, since: max(waitsSince, headBegan), end: close)
+    }
+    let idle = Holding(holder: exchange?.calledHolder ?? .waitingClients, use: .idle, standstill: waited, end: close)
+    census.add(idle, of: caller)
   }
 
   private func releaseInput() {
@@ -503,6 +508,9 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
   /// Gives back the memory that only a request needs; false when the connection has been busy since that moment.
   func shrink(ifIdleSince moment: Instant) -> Bool {
     guard phase == .head, waitsSince <= moment, !isProcessing, input == nil, output.isEmpty else { return false }
+    // A long response may still fill the kernel's buffers, and only the exchange knows whose it is.
+    let wasLong: Bool = (exchange?.info.responseBodyBytes ?? 0) > ProxyLimits.outputHighWater
+    if wasLong, Socket.unacknowledgedBytes(of: stream.descriptor) > ProxyLimits.outputLowWater { return false }
     exchange.take()?.client = nil
     output = OutputBuffer()
     caller.dropCache()
@@ -580,6 +588,10 @@ extension HTTP1Downstream: Downstream {
     // Flush the partial response, since its framing shows the truncation, but do not extend the client's deadline.
     if phase == .exchange, worker.loop.now < deadline, !writer.endsWithConnection { return exchangeEnded(keepAlive: false) }
     if phase != .closed { _ = output.flush(to: stream) }
+    drop()
+  }
+
+  func drop() {
     wasAborted = true
     close()
   }

@@ -188,19 +188,28 @@ final class HTTP2Downstream: Downstream {
     return now - stream.movedAt >= ProxyLimits.lingerPause || now - movedAt >= ProxyLimits.lingerTime
   }
 
-  var backlog: Backlog? {
-    guard let stream, max(pendingOutput, waiting.count) > ProxyLimits.outputLowWater else { return nil }
-    let now = connection.worker.loop.now
-    let heldBytes = waiting.count + (exchange.attempt.upstream?.heldBytes ?? 0)
-    return Backlog(standstill: now - max(movedAt, stream.movedAt), age: now - exchange.info.began, heldBytes: heldBytes) {
-      [self] in
+  /// Nil for a tunnel, which its relay reports.
+  func holding(in census: Census) -> Holding? {
+    guard let stream, exchange.tunnel == nil else { return nil }
+    var holding = exchange.holding(in: census) { [self] in
       guard self.stream === stream else { return }
-      release()
-      session.reset(stream, .enhanceYourCalm)
-      exchange.dropForMemory()
-      connection.streamEnded(self)
-      flush()
+      exchange.shed()
+      // A request that was answered early would keep its stream for the rest of its body.
+      if self.stream === stream, !waiting.isEmpty { drop() }
     }
+    holding.queuedBytes += pendingOutput + waiting.count
+    holding.standstill = census.now - max(movedAt, stream.movedAt)
+    return holding
+  }
+
+  var heldBytes: Int { waiting.count }
+
+  func drop() {
+    guard let stream else { return }
+    release()
+    session.reset(stream, .enhanceYourCalm)
+    connection.streamEnded(self)
+    flush()
   }
 
   func drainConnection() { connection.drain() }

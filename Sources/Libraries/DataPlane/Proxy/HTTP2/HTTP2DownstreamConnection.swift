@@ -66,12 +66,34 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
     if caller.port.isDraining || worker.connections.isDraining { drain() }
   }
 
-  /// Connections from other nodes are never evicted, since a request may be in transit on any of them.
-  var evictableSince: Instant? { requests.isEmpty && caller.port.listener.kind != .meshInbound ? idleSince : nil }
+  func report(to census: inout Census) {
+    let streams: [Holding] = requests.compactMap { $0.holding(in: census) }
+    for stream in streams { census.add(stream, of: caller) }
+    // A connection from another node is never ended, since a request may be in transit on it. Nor is one that services share.
+    guard let carrier, !carrier.isClosed, !caller.port.isMeshInbound, streams.count == requests.count,
+      streams.allSatisfy({ $0.holder == streams[0].holder })
+    else { return }
+    if streams.isEmpty, spare.isEmpty { return census.addSilent(caller, on: nil, since: idleSince, end: close) }
+    let unsent: Int = census.unsentBytes(on: carrier.descriptor)
+    let waited: Duration = census.now - idleSince
+    let holder: Holder = streams.first?.holder ?? spare.last?.exchange.calledHolder ?? .waitingClients
+    if streams.isEmpty, unsent <= ProxyLimits.outputLowWater {
+      return census.add(Holding(holder: holder, use: .idle, standstill: waited, end: close), of: caller)
+    }
+    // It counts no descriptor, so that a shortage of those ends single streams.
+    var whole = Holding(
+      holder: holder, use: .call, standstill: streams.map(\.standstill).min() ?? waited, age: waited, files: 0,
+      queuedBytes: unsent
+    ) { [self] in
+      for stream in streams { stream.end() }
+      if unsent > 0 { reset() } else { close() }
+    }
+    if unsent > 0, let sending = Socket.sending(on: carrier.descriptor) { whole.standstill = sending.timeSinceLastData }
+    census.add(whole, of: caller)
+  }
 
   var requestsUnderWay: Int { requests.count }
   func exchanges(where isWanted: (Exchange) -> Bool) -> [Exchange] { requests.filter { isWanted($0.exchange) }.map(\.exchange) }
-  var backlogs: [Backlog] { requests.compactMap(\.backlog) }
 
   func process() { flush() }
   func flush() { lend(&carrier) { $0?.flush() } }

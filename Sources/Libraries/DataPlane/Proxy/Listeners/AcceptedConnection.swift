@@ -15,6 +15,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
   private(set) var caller: DownstreamConnectionInfo
   private let worker: Worker
   private let port: ListeningPort
+  private let acceptedAt: Instant
   private let state: ServingState
   private var phase = Phase.handshake
   /// The plain socket, until TLS begins and `stream` takes it over.
@@ -34,6 +35,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     self.socket = consume socket
     self.worker = worker
     self.port = port
+    acceptedAt = worker.loop.now
     state = worker.state
     caller = DownstreamConnectionInfo(peer, connectedTo: local, isTLS: false, on: port)
   }
@@ -106,7 +108,10 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
         return serve(MeshPortPurpose(authority: ProxyProtocol.authority(namedBy: bytes[..<count]) ?? []))
       }
       if let (source, destination) = header.ends, let from = SocketAddress(source), let to = SocketAddress(destination) {
+        // From here on the connection counts against the client's address, and no longer against the load balancer's.
+        worker.remove(self)
         caller = DownstreamConnectionInfo(from, connectedTo: to, isTLS: false, on: port)
+        worker.add(self)
       }
       afterProxyHeader()
     }
@@ -396,6 +401,10 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler {
     if timer != .none { worker.loop.cancel(timer) }
     if let registration = registration.take() { worker.loop.deregister(registration) }
     worker.remove(self)
+  }
+
+  func report(to census: inout Census) {
+    census.addSilent(caller, on: socket?.descriptor ?? stream?.descriptor, since: acceptedAt, end: close)
   }
 
   func adopt(_ state: ServingState) {}

@@ -124,17 +124,30 @@ final class ListeningPort: EventHandler, TimerHandler {
   private func acceptAll() {
     guard pause == .none else { return }
     for _ in 0..<ProxyLimits.acceptsPerTurn {
-      guard socket != nil, acceptOne() else { return }
+      guard socket != nil else { return }
+      let acceptance = acceptance
+      guard acceptance != .wait else {
+        pause = worker.loop.schedule(after: OverloadLimits.acceptRetry, self)
+        return
+      }
+      guard acceptOne(isRefused: acceptance == .refuse) else { return }
     }
     // More connections may be waiting, and edge-triggered epoll will not report them again.
     pause = worker.loop.schedule(after: .zero, self)
   }
 
+  private var acceptance: LoadShedder.Acceptance { worker.shared.overload.isShort ? worker.shedder.acceptance() : .accept }
+
   /// False when no connection waits, or accepting has to pause.
-  private func acceptOne() -> Bool {
+  private func acceptOne(isRefused: Bool) -> Bool {
     guard let result = socket?.accept() else { return false }
     switch consume result {
     case .accepted(let client, let peer):
+      if isRefused || (worker.shared.overload.isShort && worker.shedder.refuses(source: peer.ip)) {
+        worker.counters.connectionsRefused += 1
+        return true
+      }
+      if !worker.shared.overload.files.admits(client.descriptor) { worker.shedder.noteShortage(of: .files) }
       serve(client, from: peer)
       return true
     case .wouldBlock: return false
@@ -188,7 +201,7 @@ final class ListeningPort: EventHandler, TimerHandler {
   /// Accepts the connections in the kernel's queue, then stops listening; connections end after their request.
   func drain() {
     guard !isDraining else { return }
-    while acceptOne() {}
+    while acceptOne(isRefused: acceptance != .accept) {}
     isDraining = true
     pause.cancel(on: worker.loop)
     if let registration = registration.take() { worker.loop.deregister(registration) }

@@ -1,16 +1,6 @@
 import CLinux
 import Glibc
-import Primitives
 import Synchronization
-
-/// Whether the proxy has the file descriptors that it needs.
-public enum DescriptorPressure: Sendable {
-  case enough
-  /// A socket recently could not be opened for lack of file descriptors.
-  case short
-  /// No file descriptor is left for a new client connection.
-  case exhausted
-}
 
 /// The one budget for the descriptors of all workers.
 ///
@@ -18,7 +8,6 @@ public enum DescriptorPressure: Sendable {
 final class FileBudget: Sendable {
   private let clientEnd: Atomic<Int> = Atomic(0)
   private let upstreamEnd: Atomic<Int> = Atomic(0)
-  private let state: Mutex<(isExhausted: Bool, shortUntil: Instant)> = Mutex((false, .zero))
 
   func use(_ limits: OverloadLimits) {
     clientEnd.store(limits.descriptors, ordering: .relaxed)
@@ -33,24 +22,12 @@ final class FileBudget: Sendable {
 
   func admits(upstream descriptor: Int32) -> Bool { Int(descriptor) < upstreamEnd.load(ordering: .relaxed) }
 
-  /// Records a descriptor shortage. Returns true if it has just begun.
-  func noteShortage(at now: Instant) -> Bool {
-    state.withLock { exchange(&$0.shortUntil, with: now + OverloadLimits.shortageShownFor) <= now }
-  }
-
-  /// Returns whether a client would get a descriptor now.
-  func measure() -> Bool {
+  /// Asks the kernel. New clients may overdraw by half of what upstream connections may.
+  func measure() -> Supply {
     let lowest = cl_eventfd()
     if lowest >= 0 { close(lowest) }
-    let hasRoom = lowest >= 0 && admits(lowest)
-    state.withLock { $0.isExhausted = !hasRoom }
-    return hasRoom
-  }
-
-  func supply(at now: Instant) -> DescriptorPressure {
-    state.withLock { state in
-      if state.isExhausted { return .exhausted }
-      return now < state.shortUntil ? .short : .enough
-    }
+    let limit = size
+    let overdraft = max(1, (upstreamEnd.load(ordering: .relaxed) - limit) / 2)
+    return Supply(limit: limit, excess: lowest >= 0 ? Int(lowest) + 1 - limit : overdraft, overdraft: overdraft)
   }
 }

@@ -8,13 +8,13 @@ public struct OverloadLimits: Sendable, Hashable {
   public var connections: Int
   /// The most connections from one remote address, so that a single client cannot use them all.
   public var connectionsPerSource: Int
-  /// Clients are rejected from this descriptor number upwards. The rest are for cluster links, storage and upstreams.
+  /// Descriptors are short from this number upwards. The rest are for cluster links, storage and upstreams.
   public var descriptors: Int
   /// The limit of open files that the defaults follow from.
   private var files: Int
 
-  /// The percentage of memory or connections above which idle connections are evicted and clients must reconnect (Envoy's example
-  /// begins to disable keep-alive there).
+  /// The percentage of memory above which idle connections are evicted and clients must reconnect (Envoy's example begins to
+  /// disable keep-alive there).
   static let strainPercent = 85
   /// Percent of the memory at which new requests are refused, and at which new connections are closed; the rest is for
   /// requests under way (Envoy's example: 95 and 98).
@@ -24,6 +24,9 @@ public struct OverloadLimits: Sendable, Hashable {
   static let backlogShare: Int = 20
   /// The minimum memory charged to a stream with a backlog: the default window plus its send buffer.
   static let backlogBytes: Int = 320 << 10
+  /// The memory charged to a call, and to a connection without one, beside their queued bytes.
+  static let callBytes: Int = 32 << 10
+  static let waitingBytes: Int = 8 << 10
   /// A backlogged stream is stalled once its receiver has read nothing for this long, and for this fraction of the last minute.
   static let stallTime: Duration = .seconds(1)
   static let stallShare: Double = 2 / 3
@@ -37,7 +40,7 @@ public struct OverloadLimits: Sendable, Hashable {
   static let ownDescriptors = 64
   /// Mirrors get the descriptors divided by this number, which is what remains when every client has an upstream connection.
   static let mirrorShare: Int = 8
-  /// How long a descriptor shortage stays visible, so that someone watching `top` can read it.
+  /// How long a shortage stays visible, so that someone watching `top` can read it.
   static let shortageShownFor: Duration = .seconds(10)
   /// How long a memory shortage stays visible. Memory is often free again by the next check.
   static let memoryShortageShownFor: Duration = .seconds(30)
@@ -47,10 +50,36 @@ public struct OverloadLimits: Sendable, Hashable {
   static let strainedInterval: Duration = .milliseconds(50)
   /// The check interval on a node without clients, since each check reads several kernel files.
   static let restingInterval: Duration = .seconds(1)
-  /// The pause before searching for idle connections again after finding none.
-  static let evictionPause: Duration = .milliseconds(10)
-  /// One in this many connections is evicted at a time, which makes scanning all of them worthwhile.
+  /// The pause between two censuses: at least this long, and so many times as long as the last one took.
+  static let censusPause: Duration = .milliseconds(10)
+  static let censusTimeShare: Int = 10
+  /// The limit divided by this number is freed beyond the excess, which makes a census worthwhile.
   static let evictionShare = 16
+  /// A holder causes a shortage only if it has the limit divided by this number, or by the second before all workers have counted.
+  static let holderShare: Int = 10
+  static let evidentHolderShare: Int = 3
+  /// A service is not refused while the limit divided by this number can be freed without ending a call.
+  static let ampleSpareShare: Int = 4
+  /// New clients may overdraw the connections by the limit divided by this number, and at least by the second.
+  static let overdraftShare: Int = 8
+  static let overdraftMin: Int = 8
+  /// How long a client may take to speak before it can be evicted, and how long if the node has yet to read its bytes.
+  static let clientGrace: Duration = .seconds(1)
+  static let unreadGrace: Duration = .seconds(2)
+  /// A connection without a call for this long is evicted in any shortage.
+  static let longIdle: Duration = .seconds(10)
+  /// How long a service that has lost calls gets no new ones.
+  static let barTime: Duration = .seconds(1)
+  /// How long a holder's calls may keep new clients from being accepted.
+  static let clogTime: Duration = .milliseconds(100)
+  /// How long clients and calls wait for room before they are refused, and the pauses after which each looks again.
+  static let roomWait: Duration = .seconds(3)
+  static let acceptRetry: Duration = .milliseconds(1)
+  static let connectRetry: Duration = .milliseconds(10)
+  /// A shortage is over when the resource has been within its limit for this long.
+  static let calmTime: Duration = .seconds(2)
+  /// The most addresses beyond their limit whose calls are told apart. The connections of further ones are refused.
+  static let crowdedSourcesMax: Int = 32
   /// Requests whose body arrives more slowly than this are evicted first (Kestrel's `MinRequestBodyDataRate`).
   static let bodyBytesPerSecondMin = 240.0
   /// The grace period before a body's data rate is checked.

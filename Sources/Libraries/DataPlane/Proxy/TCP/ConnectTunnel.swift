@@ -28,9 +28,7 @@ struct ConnectRequest {
     } else {
       end = exchange.beginTunnel(from: client)
     }
-    let forwarding = TCPForwarding(end, from: exchange.caller, for: routeInput, worker: exchange.worker)
-    exchange.tunnel?.forwarding = forwarding
-    forwarding.open()
+    TCPForwarding(end, from: exchange.caller, for: routeInput, worker: exchange.worker).open()
   }
 
   /// Where the tunnel leads: to a workload of this node if it came by the mesh port, and otherwise by the caller's routes.
@@ -94,7 +92,6 @@ struct ConnectRequest {
 /// The client's side of a tunnel that is a stream of an HTTP/2 connection.
 final class TunnelEnd: TCPEnd {
   var observer: (any TCPEndObserver)?
-  fileprivate weak var forwarding: TCPForwarding?
   private let exchange: Exchange
   /// Nil once the stream is over: it may carry another request by then, and so may the exchange.
   private var client: (any Downstream)?
@@ -131,11 +128,11 @@ final class TunnelEnd: TCPEnd {
     observer?.endReady(self)
   }
 
-  /// Aborts the tunnel under memory pressure. A relay blocked on its server would not notice, and would keep its socket.
-  func dropForMemory() {
+  /// Resets the stream at once. An abortive `close` would keep the bytes that the client has not taken.
+  func drop() {
+    guard let client else { return }
     detach()
-    forwarding?.dropForMemory()
-    observer?.endReady(self)
+    client.drop()
   }
 
   /// Lets go of the stream and of its exchange.
@@ -173,7 +170,7 @@ final class TunnelEnd: TCPEnd {
   }
 
   var hasMore: Bool { !rest.isEmpty }
-  var heldBytes: Int { rest.count }
+  var heldBytes: Int { rest.count + ((client as? HTTP2Downstream)?.heldBytes ?? 0) }
   var undeliveredBytes: Int { client?.pendingOutput ?? 0 }
   var isBroken: Bool { client == nil && !(hasEnded && hasEndedWriting) }
 

@@ -6,7 +6,7 @@ import Networking
 final class SplicePipe {
   private let readSide: Int32
   private let writeSide: Int32
-  private var held = 0
+  private(set) var held = 0
 
   /// Nil when the process is out of descriptors.
   init?(within files: FileBudget) {

@@ -41,6 +41,8 @@ protocol TCPEnd: AnyObject {
   func endWriting() -> Bool
   /// The written bytes that an abortive `close` would lose.
   var undeliveredBytes: Int { get }
+  /// The bytes that have arrived, and have not been read.
+  var heldBytes: Int { get }
   /// The other side has failed, though bytes from before may be left to read.
   var isBroken: Bool { get }
   func close(abortively: Bool)
@@ -58,6 +60,7 @@ protocol TCPEnd: AnyObject {
 extension TCPEnd {
   var awaitsAnswer: Bool { false }
   var greeting: [UInt8] { [] }
+  var heldBytes: Int { 0 }
   func takeArriving() -> UnsafeRawBufferPointer? { nil }
   func askForRoom() -> Bool { true }
   func write(from socket: any TCPEnd) -> IOResult? { nil }
@@ -229,6 +232,8 @@ final class SocketEnd: TCPEnd, EventHandler {
   func flush() {}
 
   var undeliveredBytes: Int { Socket.unacknowledgedBytes(of: stream.descriptor) }
+
+  var heldBytes: Int { early.count + Census.unreadBytes(on: stream.descriptor) }
 
   func startKeepAlive() { if phase == .open { DefaultKeepAlive.start(onIdle: stream.descriptor) } }
 

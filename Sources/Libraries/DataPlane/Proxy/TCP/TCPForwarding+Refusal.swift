@@ -7,7 +7,7 @@ extension TCPForwarding {
   enum Refusal {
     /// Denied as opaque TCP by a workload whose policies might still allow some HTTP requests.
     case deniedUnlessHTTP
-    case denied, noRoute, noCluster, blackHole, noEndpoint, overflow, connectFailed
+    case denied, noRoute, noCluster, blackHole, noEndpoint, overflow, overload, connectFailed
 
     /// Nil if the cause is to be taken from the last attempt.
     var cause: CallCause? {
@@ -16,6 +16,7 @@ extension TCPForwarding {
       case .noCluster: .missingDestination
       case .noEndpoint: .noEndpoint
       case .overflow: .overflow
+      case .overload: .overload
       case .connectFailed: nil
       }
     }
@@ -39,6 +40,7 @@ extension TCPForwarding {
     case .noCluster: flags.insert(.noClusterFound)
     case .noEndpoint: flags.insert(.noHealthyUpstream)
     case .overflow: flags.insert(.upstreamOverflow)
+    case .overload: flags.insert(.overloadManager)
     case .connectFailed: flags.insert(lastFailure == .outOfFiles ? .overloadManager : .upstreamConnectionFailure)
     }
     cause = refusal.cause ?? cause
@@ -130,6 +132,10 @@ struct TunnelRefusal {
       status = 503
       details = "overflow"
       reason = LocalReply(.overflow).body
+    case .overload:
+      status = 503
+      details = "overload"
+      reason = LocalReply(.overloaded).body
     case .connectFailed:
       status = 503
       details = "remote_connection_failure"

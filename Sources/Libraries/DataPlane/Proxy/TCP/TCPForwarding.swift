@@ -242,6 +242,7 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
   /// Picks an endpoint that has not been tried, and connects to it. An inbound connection and one to its original destination
   /// need no pick. If no endpoint is left, the connection waits for one or is refused.
   private func beginAttempt() {
+    if worker.shared.overload.isShort, !worker.shedder.admits(callFor: holder, of: caller) { return refuse(.overload) }
     attempts += 1
     if case .inbound(let target) = routeInput.way {
       if enter(target) { connectToApplication() }
@@ -349,7 +350,10 @@ final class TCPForwarding: ClientConnection, TCPEndObserver, TCPConnectObserver,
       upstreamAddressText = end.addressText
       server = end
     } catch {
-      connectFailed(error)
+      guard error == .outOfFiles, !isFlow, worker.shedder.awaitsFiles(forCallSince: began) else { return connectFailed(error) }
+      listensFor = nil
+      leaveAttempt()
+      waitTimer = worker.loop.schedule(after: OverloadLimits.connectRetry, self)
     }
   }
 
@@ -639,17 +643,41 @@ extension TCPForwarding {
     cause = .idleTimeout
     close()
   }
+}
 
-  var backlogs: [Backlog] {
-    let fromServer: Int? = (server as? UpstreamTunnel).flatMap { $0.isPaused ? $0.heldBytes : nil }
-    let fromClient: Int? = (client as? TunnelEnd).flatMap { $0.isBroken ? $0.heldBytes : nil }
-    guard let heldBytes = fromServer ?? fromClient else { return [] }
-    return [Backlog(standstill: now - lastMoved, age: now - began, heldBytes: heldBytes, drop: dropForMemory)]
+// What a connection holds, and how it pays during a shortage.
+extension TCPForwarding {
+  /// A connection that is for no service goes on the account of the workload or gateway that makes it.
+  private var holder: Holder {
+    var index: ClusterIndex? = clusterIndex
+    switch routeInput.way {
+    case .inbound(let target): return .service(snapshot.party(ofLocal: target.localWorkload, service: target.service))
+    case .decided(.forward(let decided, _)): index = decided
+    default: break
+    }
+    let service: Int? = index.flatMap { snapshot.clusters.indices.contains($0) ? snapshot.clusters[$0].service : nil }
+    return .service(snapshot.party(ofLocal: routeInput.sourceLocal ?? -1, service: service))
   }
 
-  func dropForMemory() {
-    flags.insert(.overloadManager)
-    termination = OverloadLimits.droppedDetails
-    close()
+  /// Another node brings the connections of many clients.
+  var countedSource: IPAddress? { caller.port.isMeshInbound ? nil : caller.address.ip }
+
+  func report(to census: inout Census) {
+    if phase == .peeking || phase == .awaiting, client is SocketEnd {
+      return census.addSilent(caller, on: client.plainDescriptor, since: began, end: close)
+    }
+    let hasOwnServerSocket: Bool = server != nil && !(server is UpstreamTunnel)
+    var holding = Holding(
+      holder: holder, use: .call, standstill: now - lastMoved, age: now - began, connections: isFlow ? 0 : 1,
+      files: (client is SocketEnd ? 1 : 0) + (hasOwnServerSocket ? 1 : 0)
+    ) { [self] in
+      guard phase != .closed else { return }
+      flags.insert(.overloadManager)
+      termination = OverloadLimits.droppedDetails
+      (client as? TunnelEnd)?.drop()
+      close()
+    }
+    relay?.add(to: &holding, in: census)
+    census.add(holding, of: caller)
   }
 }

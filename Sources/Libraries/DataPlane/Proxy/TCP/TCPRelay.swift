@@ -99,7 +99,16 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
   var bytesFromClient: UInt64 { up.moved }
   var bytesFromServer: UInt64 { down.moved }
   var waitsForClient: Bool { down.waitsForSink }
-  var waitsForServer: Bool { up.waitsForSink }
+
+  /// Adds the relay's pipes, and the bytes that wait in it and in its ends.
+  func add(to holding: inout Holding, in census: Census) {
+    for flow in [up, down] {
+      if flow.pipe != nil { holding.files += 2 }
+      guard census.weighs, !isOver else { continue }
+      let own: Int = flow.held.count - flow.heldAt + (flow.pipe?.held ?? 0)
+      holding.queuedBytes += max(0, own) + flow.source.heldBytes + flow.sink.undeliveredBytes
+    }
+  }
 
   init(client: any TCPEnd, server: any TCPEnd, worker: Worker, observer: any TCPRelayObserver) {
     self.client = client

@@ -102,18 +102,19 @@ final class UpgradedConnection: ClientConnection, TCPRelayObserver, MovableCall,
   var requestsUnderWay: Int { ownExchange == nil ? 0 : 1 }
   func exchanges(where isWanted: (Exchange) -> Bool) -> [Exchange] { ownExchange.map { isWanted($0) ? [$0] : [] } ?? [] }
 
-  var backlogs: [Backlog] {
-    guard let relay, relay.waitsForClient || relay.waitsForServer else { return [] }
-    // This is not the same as `ownExchange == nil`: once the request is recorded, the backlog is reported here for either kind
-    // of client.
-    let isLookedAfterByHTTP2Connection: Bool = exchange?.tunnel != nil
-    if isLookedAfterByHTTP2Connection { return [] }
-    let heldBytes = (server as? UpstreamTunnel)?.heldBytes ?? (client as? TunnelEnd)?.heldBytes ?? 0
-    let now = worker.loop.now
-    let backlog = Backlog(standstill: now - movedAt, age: now - began, heldBytes: heldBytes) { [self] in
-      exchange?.dropForMemory()
+  var countedSource: IPAddress? { caller.port.isMeshInbound ? nil : caller.address.ip }
+
+  func report(to census: inout Census) {
+    let sockets: Int = [client, server].count { $0 is SocketEnd }
+    var holding = Holding(
+      holder: exchange?.holder ?? .waitingClients, use: .call, standstill: census.now - movedAt, age: census.now - began,
+      files: sockets
+    ) { [self] in
+      exchange?.noteShedding()
+      (client as? TunnelEnd)?.drop()
       close()
     }
-    return [backlog]
+    relay?.add(to: &holding, in: census)
+    census.add(holding, of: caller)
   }
 }

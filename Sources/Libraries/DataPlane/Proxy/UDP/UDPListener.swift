@@ -61,7 +61,9 @@ final class UDPListener: EventHandler, TimerHandler {
   }
 
   private func take(_ datagram: UnsafeRawBufferPointer, on path: DatagramPath) {
-    guard worker.shared.overload.level < .overloaded else { return worker.udp.tally(atGateway: true, of: "").drop(.overflow) }
+    if worker.shared.overload.refusesAll(from: .overloaded, at: worker.loop.now) {
+      return worker.udp.tally(atGateway: true, of: "").drop(.overflow)
+    }
     if let client = clients[path] { return client.received(datagram) }
     let snapshot = worker.state.snapshot
     guard snapshot.gateways.indices.contains(port.gateway), case .udp(let routes) = snapshot.gateways[port.gateway].role else {

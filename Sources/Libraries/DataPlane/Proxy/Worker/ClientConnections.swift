@@ -10,17 +10,18 @@ struct ClientConnections {
   var count: Int { open.count }
   var isEmpty: Bool { open.isEmpty }
 
-  mutating func add(_ connection: any ClientConnection, within overload: OverloadManager) {
+  /// Returns whether the connection is beyond a limit.
+  mutating func add(_ connection: any ClientConnection, within overload: OverloadManager) -> Bool {
     open[ObjectIdentifier(connection)] = connection
     connection.caller.port.began()
     // UDP flows have a separate limit: their source can be spoofed, and must not use up a client's connection quota.
-    if !connection.isFlow { overload.began(from: connection.caller.address.ip) }
+    return !connection.isFlow && overload.began(from: connection.countedSource)
   }
 
   mutating func remove(_ connection: any ClientConnection, within overload: OverloadManager) {
     guard open.removeValue(forKey: ObjectIdentifier(connection)) != nil else { return }
     connection.caller.port.ended()
-    if !connection.isFlow { overload.ended(from: connection.caller.address.ip) }
+    if !connection.isFlow { overload.ended(from: connection.countedSource) }
   }
 
   mutating func beginDraining() { isDraining = true }

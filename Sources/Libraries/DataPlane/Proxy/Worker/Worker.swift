@@ -180,7 +180,6 @@ final class Worker: TurnHandler {
   // MARK: Connections
 
   func accepted(_ socket: consuming Socket, from peer: SocketAddress, on port: ListeningPort) {
-    guard shedder.admits(peer, descriptor: socket.descriptor) else { return }
     let local = port.isOnAnyAddress ? socket.localAddress ?? port.address : port.address
     // Clients of an outbound port act with its workload's identity, so only programs on this host may use it.
     if port.lendsIdentity, !port.isCapturedOutbound, !Self.isOfThisHost(peer, connectedTo: local) {
@@ -249,7 +248,9 @@ final class Worker: TurnHandler {
     return address.isLoopback || address == local?.ip
   }
 
-  func add(_ connection: any ClientConnection) { connections.add(connection, within: shared.overload) }
+  func add(_ connection: any ClientConnection) {
+    if connections.add(connection, within: shared.overload) { shedder.noteCrowding(from: connection.countedSource) }
+  }
 
   func remove(_ connection: any ClientConnection) { connections.remove(connection, within: shared.overload) }
 

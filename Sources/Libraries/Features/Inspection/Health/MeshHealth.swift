@@ -72,7 +72,9 @@ public struct MeshHealth: Sendable {
     for host in facts.hostProblems {
       let link = host.nodes.first.map { Self.link("nodes", "node", $0) } ?? "nodes"
       let since = host.age.map { facts.now - min(facts.now, $0) }
-      say(host.problem.code, host.problem.severity >= .error ? .failing : .atRisk, since: since, host.problem.text, link) {
+      let level: HealthLevel = host.problem.severity >= .error ? .failing : .atRisk
+      say(host.problem.code, level, since: since, host.problem.text, link, service: host.problem.service.flatMap(graph.index)) {
+        $0.service = host.problem.service
         $0.nodes = host.nodes
         $0.remedy = host.problem.remedy
         $0.isReportedByNode = host.isReportedByNode

@@ -88,6 +88,10 @@ public struct MeshProblem: Sendable, Hashable {
     case .workloadStopped: return isAtSameNode && isOutOfReach
     case .clockSkew: return isAtSameNode && [.certificateInvalid, .certificateExpiring].contains(other.code)
     case .diskFull: return isAtSameNode && [.auditLog, .logOutput].contains(other.code)
+    case .outOfFiles where service != nil, .shortOfMemory where service != nil:
+      // Only the holder pays, so the faults of other services have other causes.
+      let isOfCalls = [.serviceFailing, .serviceSlow].contains(other.code)
+      return (isOfCalls && (isAtSameService || other.failure == .overload)) || (isAtSameNode && other.code == .hostSetup)
     case .outOfFiles: return isOutOfReach || other.code == .serviceFailing || (isAtSameNode && other.code == .hostSetup)
     case .shortOfMemory: return other.code == .serviceFailing
     case .proxyStalled: return isOutOfReach || [.serviceFailing, .serviceSlow].contains(other.code)

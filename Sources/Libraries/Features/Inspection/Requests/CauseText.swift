@@ -115,8 +115,8 @@ struct CauseText {
       )
     case .overload where (1..<500).contains(result.status):
       (
-        .overloaded, "The node was short of memory, and ended this call, whose receiver had stopped reading.",
-        "See why the receiver stands still, or give the node more memory."
+        .overloaded, "The node was short of memory, connections or open files, and ended this call to make room.",
+        "See why the call stood still. mesh-node status names the limit that was reached."
       )
     case .overload:
       (
