@@ -15,6 +15,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler, St
   private(set) var caller: DownstreamConnectionInfo
   private let worker: Worker
   private let port: ListeningPort
+  private let acceptedAt: Instant
   private let state: ServingState
   private var phase = Phase.handshake
   /// The plain socket, until TLS begins and `stream` takes it over.
@@ -35,6 +36,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler, St
     self.socket = consume socket
     self.worker = worker
     self.port = port
+    acceptedAt = worker.loop.now
     state = worker.state
     caller = DownstreamConnectionInfo(peer, connectedTo: local, isTLS: false, on: port)
   }
@@ -111,7 +113,10 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler, St
         return serve(MeshPortPurpose(authority: ProxyProtocol.authority(namedBy: bytes[..<count]) ?? []))
       }
       if let (source, destination) = header.ends, let from = SocketAddress(source), let to = SocketAddress(destination) {
+        // From here on the connection counts against the client's address, and no longer against the load balancer's.
+        worker.remove(self)
         caller = DownstreamConnectionInfo(from, connectedTo: to, isTLS: false, on: port)
+        worker.add(self)
       }
       afterProxyHeader()
     }
@@ -407,6 +412,10 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler, St
     if timer != .none { worker.loop.cancel(timer) }
     if let registration = registration.take() { worker.loop.deregister(registration) }
     worker.remove(self)
+  }
+
+  func report(to census: inout Census) {
+    census.addSilent(caller, on: socket?.descriptor ?? stream?.descriptor, since: acceptedAt, end: close)
   }
 
   func adopt(_ state: ServingState) {}
