@@ -54,7 +54,8 @@ class Door:
         return f"{'POST' if length else 'GET'} {target} HTTP/1.1\r\nhost: {self.host}\r\ncontent-length: {length}\r\n\r\n".encode()
 
     def fields(self, path: str, length: int) -> list[tuple[str, str]]:
-        return [(":method", "POST" if length else "GET"), (":scheme", "http"), (":authority", self.host), (":path", path)]
+        return [(":method", "POST" if length else "GET"), (":scheme", "http"), (":authority", self.host), (":path", path),
+                ("content-length", str(length))]
 
     def begin(self, connection: socket.socket, path: str, length: int = 0) -> None:
         connection.sendall(self.head(path, length))

@@ -46,7 +46,7 @@ class Holdings:
     descriptors: Mapping[str, int]
     megabytes: Mapping[str, int]
     connections: Mapping[str, int]
-    # Of `PROBES` POSTs in a row, those that failed or took a new connection to the application.
+    # Of `PROBES` POSTs in a row, those that took a new connection to the application.
     not_reused: Mapping[str, int]
 
 

@@ -8,6 +8,7 @@ import json
 import os
 import pathlib
 import subprocess
+import time
 from collections.abc import Callable, Iterator
 
 from hanging_files import HangingFiles
@@ -20,9 +21,7 @@ from neighbour_scene import HEALTHY, NODES, OF_FILE_SYSTEMS, SICK, Protocol, Roa
 from objects import document, stream
 from process_costs import private_bytes
 
-# A node with so many files takes 256 clients.
-FILES: int = 768
-MEGABYTES: int = 192
+MEGABYTES: int = 160
 # With the kernel's default, a few stalled connections would take all that memory in an instant.
 SOCKET_BUFFERS: str = "4096 65536 524288"
 HTTP_PORT, TLS_PORT = 8080, 8443
@@ -66,7 +65,7 @@ class NeighbourLab(Mesh):
         super().__init__(program, start_options=("--threads", str(scene.threads)), accessLog="off", limits={"memoryMegabytes": MEGABYTES})
         self.scene: Scene = scene
         self.patience: float = patience
-        self.prefixes = dict.fromkeys(NODES, ["prlimit", f"--nofile={FILES}"])
+        self.prefixes = dict.fromkeys(NODES, ["prlimit", f"--nofile={scene.files}"])
         self.apps: dict[str, App] = {}
         self.proxies: dict[str, tuple[str, int]] = {}
         self.calls: list[Call] = []
@@ -157,8 +156,11 @@ class NeighbourLab(Mesh):
         for service, app in self.apps.items():
             with contextlib.closing(Client(self.door(service, Road.GATEWAY, "n1", Protocol.HTTP1))) as client:
                 app.fresh_probes.clear()
-                passed = next((number for number in range(PROBES) if client.call(PROBE)), PROBES)
-                not_reused[service] = PROBES - passed + len(app.fresh_probes)
+                for _ in range(PROBES):
+                    self.calls.append(probe := Call(f"a POST to {service} while nobody is sick", client.call(PROBE)))
+                    if probe.failure:
+                        break
+                not_reused[service] = len(app.fresh_probes)
         pids = {node: self.processes[node].pid for node in NODES}
         return Holdings({node: len(os.listdir(f"/proc/{pid}/fd")) for node, pid in pids.items()},
                         {node: private_bytes(pid) >> 20 for node, pid in pids.items()},
@@ -180,6 +182,12 @@ class NeighbourLab(Mesh):
         def look() -> None:
             firsts.append(next((one for one in self.problems() if one not in usual), None))
 
+        def has_recovered() -> bool:
+            # Probes that leave connections behind must not bring the node to its limit.
+            time.sleep(len(afters))
+            afters.append(self.holdings())
+            return not any(scars(before, afters[-1]))
+
         def pass_rounds(rounds: int) -> None:
             """Ends early once a call has failed, since each further one may take all the patience."""
             goals = [len(load.results) + rounds for load in loads]
@@ -200,6 +208,8 @@ class NeighbourLab(Mesh):
                 self.wait(lambda: is_paid(self.scene.debt, firsts, was_cut))
                 looks.ended.set()
             pass_rounds(3)
-        self.wait(lambda: afters.append(self.holdings()) or not any(scars(before, afters[-1])))
+        self.wait(lambda: Client(self.door(SICK, Road.GATEWAY, "n1", Protocol.HTTP1), keeps=False).call() is None)
+        self.wait(has_recovered)
+        print("RSS", [self.resident_bytes(n) >> 20 for n in NODES])
         print(f"before: {before}\nafterwards: {afters[-1]}\n{len(self.calls)} calls; top began with {list(dict.fromkeys(firsts))}")
         return Record(self.scene, self.calls, firsts, was_cut, before, afters[-1])

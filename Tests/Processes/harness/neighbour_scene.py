@@ -11,6 +11,8 @@ from reach_scene import Word
 NODES: tuple[str, str] = ("n1", "n2")
 HEALTHY: dict[str, str] = {"near": "n1", "far": "n2"}
 SICK: str = "sick"
+# A node with few files takes 256 clients.
+FEW_FILES, MANY_FILES = 768, 4096
 
 
 class Sickness(Word):
@@ -84,6 +86,7 @@ class Scene:
     # Otherwise each stream of an HTTP/2 client takes a connection to the application.
     serves_http2: bool
     threads: int
+    files: int
 
     @property
     def debt(self) -> Debt:
@@ -91,7 +94,7 @@ class Scene:
 
     def __str__(self) -> str:
         server = " to an HTTP/2 server" * self.serves_http2
-        return f"seed {self.seed}: {self.sickness}; on {self.node}; {self.protocol}{server} from {self.road}; proxy threads: {self.threads}"
+        return f"seed {self.seed}: {self.sickness}; on {self.node}; {self.protocol}{server} from {self.road}; threads: {self.threads}; files: {self.files}"
 
 
 def draw(seed: int) -> Scene:
@@ -105,4 +108,6 @@ def draw(seed: int) -> Scene:
     serves_http2 = protocol is Protocol.HTTP2 and chance.random() < 0.5
     # Each thread has to see a server's idle timeout for itself.
     threads = 1 if sickness is Sickness.SHORT_KEEPALIVE else chance.choice((1, 2))
-    return Scene(seed, sickness, protocol, NODES[turn % len(NODES)], road, serves_http2, threads)
+    # Stalled streams would often use up the files before the memory.
+    files = chance.choice((MANY_FILES, MANY_FILES, FEW_FILES)) if sickness in (Sickness.STOPS_READING, Sickness.CLIENTS_STALL) else FEW_FILES
+    return Scene(seed, sickness, protocol, NODES[turn % len(NODES)], road, serves_http2, threads, files)

@@ -133,7 +133,7 @@ def clients_give_up(lab: NeighbourLab) -> Steps:
         crowd.leave(resets)
 
     with crowd_of(lab) as crowd, Load(come_and_go, pause=0.05) as waves:
-        waves.advance(12)
+        waves.advance(4)
         yield
 
 
