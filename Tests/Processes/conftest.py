@@ -21,7 +21,7 @@ def pytest_addoption(parser):
     add("--mesh-node", metavar="PROGRAM", help="the mesh-node to test; BookinfoDemo lies beside it")
     add("--minutes", type=float, help="chaos, explain_properties, guard_properties, guarded_servers, twins: draw for so long, instead of a fixed list; without_quorum: the length of an outage")
     add("--seed", type=int, default=1, help="chaos, explain_properties, guard_properties, guarded_servers, twins: one seed draws the same again")
-    add("--seeds", metavar="1-100,7", help="call_histories, power_cut, reach, twins, walk: these seeds instead of the fixed ones")
+    add("--seeds", metavar="1-100,7", help="call_histories, neighbours, power_cut, reach, twins, walk: these seeds instead of the fixed ones")
     add("--busy", type=int, default=0, help="call_histories: the number of busy loops beside them")
     add("--nodes", type=int, help="chaos: the size of the cluster")
     add("--events", metavar="NAME,…", help="chaos_bootstrap: these events of chaos_life.py, in this order")
@@ -40,7 +40,8 @@ def pytest_addoption(parser):
     add("--questions", type=int, default=2000, help="udp: the number of DNS questions")
     add("--stalled", type=int, default=50, help="error_pages: the number of clients that stall")
     add("--timed", action="store_true", help="judge rates and times, and measure at full length; for a quiet machine")
-    add("--patience", type=float, default=120, metavar="SECONDS", help="diagnosis: how long top may take to name a fault that has had its effect")
+    add("--patience", type=float, default=120, metavar="SECONDS", help="diagnosis: how long top may take to name a fault that has had its effect; "
+        "neighbours: when a call or a wait is given up")
     add("--record", metavar="FOLDER", help="diagnosis, release_table: write what the nodes report in each scene, for the replay")
     add("--stops", type=int, default=20, help="stopping: the number of stops")
     add("--cuts", type=int, default=20, help="virtual_machines: the number of power cuts")

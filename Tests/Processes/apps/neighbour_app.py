@@ -50,9 +50,8 @@ class App:
         self.address: str = address
         self.ports: dict[str, int] = ports
         self.connections: set[socket.socket] = set()
-        # One entry for each probe that was the first request of its connection, and for each flood that has ended.
+        # One entry for each probe that was the first request of its connection.
         self.fresh_probes: list[None] = []
-        self.ended_floods: list[None] = []
         self.reads_again = threading.Event()
         self.keepalive: float | None = None
         # For each idle timeout, the time from the last response until the node had closed its end too.
@@ -93,11 +92,8 @@ class App:
         elif path == HANG_UP:
             connection.sendall(connection.recv(4096))
         elif path == FLOOD:
-            try:
-                while True:
-                    connection.sendall(BLOCK)
-            finally:
-                self.ended_floods.append(None)
+            while True:
+                connection.sendall(BLOCK)
         elif path != DROP:
             if path == DEAF:
                 self.reads_again.wait()
@@ -164,7 +160,6 @@ class App:
             state.acknowledge_received_data(event.flow_controlled_length, stream)
         elif isinstance(event, h2.events.StreamReset):
             requests.pop(stream, None)
-            self.ended_floods += [None] * (path == FLOOD)
         elif isinstance(event, h2.events.StreamEnded) and path in (ECHO, HANG_UP):
             del requests[stream]
             state.send_headers(stream, [(":status", "200")])

@@ -56,8 +56,8 @@ class Record:
     calls: Sequence[Call]
     # The first problem of each look at `top` during the sickness, apart from those that it had before.
     firsts: Sequence[Problem | None]
-    # Whether the mesh has ended calls of the sick service while their clients stayed.
-    was_cut: bool
+    # Whether a node has refused or ended calls at one of its limits.
+    was_short: bool
     before: Holdings
     after: Holdings
 
@@ -78,8 +78,8 @@ def harms(calls: Sequence[Call]) -> Iterator[str]:
         yield f"{kind}: {sum(failures.values())} of {count} failed, mostly with {failures.most_common(1)[0][0]}"
 
 
-def is_paid(debt: Debt, firsts: Sequence[Problem | None], was_cut: bool) -> bool:
-    if debt is Debt.NONE or (debt is Debt.SERVICE_IF_CUT and not was_cut):
+def is_paid(debt: Debt, firsts: Sequence[Problem | None], was_short: bool) -> bool:
+    if debt is Debt.NONE or (debt is Debt.SERVICE_IF_SHORT and not was_short):
         return True
     return any(first.code == "log_output" if debt is Debt.LOG else first.service == f"default/{SICK}" for first in firsts if first)
 
@@ -96,7 +96,7 @@ def scars(before: Holdings, after: Holdings) -> Iterator[str]:
 
 def judge(record: Record) -> list[Violation]:
     found = [Violation(Rule.HARMED, harm) for harm in harms(record.calls)]
-    if not is_paid(record.scene.debt, record.firsts, record.was_cut):
+    if not is_paid(record.scene.debt, record.firsts, record.was_short):
         listed = "; ".join(f"{one.code} of {one.service or 'no service'} ({one.message})" for one in dict.fromkeys(record.firsts) if one)
         found.append(Violation(Rule.UNNAMED, f"it owes {record.scene.debt}, and began with {listed or 'no problem'}"))
     return found + [Violation(Rule.SCARRED, scar) for scar in scars(record.before, record.after)]

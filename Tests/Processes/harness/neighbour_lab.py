@@ -17,7 +17,7 @@ from mesh import Mesh, eventually
 from neighbour_app import METRICS, PROBE, App
 from neighbour_clients import Client, Door
 from neighbour_judge import PROBES, Call, Holdings, Problem, Record, is_paid, scars
-from neighbour_scene import HEALTHY, NODES, OF_FILE_SYSTEMS, SICK, Protocol, Road, Scene, Sickness
+from neighbour_scene import HEALTHY, NODES, OF_FILE_SYSTEMS, SICK, Debt, Protocol, Road, Scene, Sickness
 from objects import document, stream
 from process_costs import private_bytes
 
@@ -151,6 +151,9 @@ class NeighbourLab(Mesh):
         listed = json.loads(self.try_command("top", "--once", "-o", "json").stdout or "{}").get("problems", [])
         return [Problem(one["code"], one.get("service"), one["message"]) for one in listed]
 
+    def was_short(self) -> bool:
+        return any(self.metric(f"mesh_proxy_{name}_total", node) for name in ("connections_refused", "streams_dropped") for node in NODES)
+
     def holdings(self) -> Holdings:
         not_reused = {}
         for service, app in self.apps.items():
@@ -172,8 +175,8 @@ class NeighbourLab(Mesh):
             eventually(condition, "", self.patience)
 
     def play(self, sickness: Callable[[NeighbourLab], contextlib.AbstractContextManager[None]]) -> Record:
-        clients = self.steady_clients()
-        for client in (*clients.values(), self.client(self.sick_door, keeps=False), self.client(self.door(SICK, Road.GATEWAY, "n1", Protocol.HTTP1))):
+        clients, visitor = self.steady_clients(), self.client(self.door(SICK, Road.GATEWAY, "n1", Protocol.HTTP1), keeps=False)
+        for client in (*clients.values(), visitor, self.client(self.sick_door, keeps=False)):
             eventually(lambda: client.call() is None, f"a first call passes: {client.door}", self.patience)
         before, usual = self.holdings(), self.problems()
         firsts: list[Problem | None] = []
@@ -204,12 +207,11 @@ class NeighbourLab(Mesh):
                     if change.failure:
                         break
                     pass_rounds(ROUNDS // CHANGES)
-                was_cut = bool(self.apps[SICK].ended_floods)
-                self.wait(lambda: is_paid(self.scene.debt, firsts, was_cut))
+                was_short = self.scene.debt is Debt.SERVICE_IF_SHORT and self.was_short()
+                self.wait(lambda: is_paid(self.scene.debt, firsts, was_short))
                 looks.ended.set()
             pass_rounds(3)
-        self.wait(lambda: Client(self.door(SICK, Road.GATEWAY, "n1", Protocol.HTTP1), keeps=False).call() is None)
+        self.wait(lambda: visitor.call() is None)
         self.wait(has_recovered)
-        print("RSS", [self.resident_bytes(n) >> 20 for n in NODES])
         print(f"before: {before}\nafterwards: {afters[-1]}\n{len(self.calls)} calls; top began with {list(dict.fromkeys(firsts))}")
-        return Record(self.scene, self.calls, firsts, was_cut, before, afters[-1])
+        return Record(self.scene, self.calls, firsts, was_short, before, afters[-1])

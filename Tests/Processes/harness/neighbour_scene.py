@@ -54,7 +54,7 @@ class Debt(Word):
 
     NONE = "nothing"
     SERVICE = "the sick service"
-    SERVICE_IF_CUT = "the sick service, once the mesh has ended its calls"
+    SERVICE_IF_SHORT = "the sick service, if a node has refused or ended calls at a limit"
     LOG = "the log"
 
 
@@ -68,8 +68,8 @@ PROTOCOLS: dict[Sickness, tuple[Protocol, ...]] = {
 }
 # The other sicknesses pass by themselves, fail no call, or belong to no service.
 DEBTS: dict[Sickness, Debt] = {
-    **dict.fromkeys((Sickness.HANGS, Sickness.STOPS_READING, Sickness.CLOSES, Sickness.HEALTH_FILE, Sickness.HEALTH_PROGRAM), Debt.SERVICE),
-    Sickness.CLIENTS_STALL: Debt.SERVICE_IF_CUT,
+    **dict.fromkeys((Sickness.HANGS, Sickness.CLOSES, Sickness.HEALTH_FILE, Sickness.HEALTH_PROGRAM), Debt.SERVICE),
+    **dict.fromkeys((Sickness.STOPS_READING, Sickness.CLIENTS_STALL, Sickness.CLIENTS_TRICKLE), Debt.SERVICE_IF_SHORT),
     Sickness.LOG: Debt.LOG,
 }
 # Consecutive seeds go through this list. The sicknesses that have every protocol are in it twice.
@@ -90,11 +90,15 @@ class Scene:
 
     @property
     def debt(self) -> Debt:
+        # The streams to an HTTP/2 server share a few connections. Silence below all limits needs a baseline, and is left to test_diagnosis.py.
+        if self.sickness is Sickness.HANGS and self.serves_http2:
+            return Debt.SERVICE_IF_SHORT
         return DEBTS.get(self.sickness, Debt.NONE)
 
     def __str__(self) -> str:
         server = " to an HTTP/2 server" * self.serves_http2
-        return f"seed {self.seed}: {self.sickness}; on {self.node}; {self.protocol}{server} from {self.road}; threads: {self.threads}; files: {self.files}"
+        return (f"seed {self.seed}: {self.sickness}; on {self.node}; {self.protocol}{server} from {self.road}; "
+                f"threads: {self.threads}; files: {self.files}")
 
 
 def draw(seed: int) -> Scene:

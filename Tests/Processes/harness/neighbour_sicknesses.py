@@ -48,7 +48,9 @@ def hangs(lab: NeighbourLab) -> Steps:
         for _ in range(BEYOND_FILES):
             crowd.join(HANG)
             time.sleep(0.002)
-        yield
+        # Further clients keep coming, so that the shortage lasts until `top` has been read.
+        with contextlib.nullcontext() if lab.scene.serves_http2 else Load(lambda: crowd.join(HANG), pause=0.05):
+            yield
 
 
 def stops_reading(lab: NeighbourLab) -> Steps:

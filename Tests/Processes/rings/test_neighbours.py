@@ -16,7 +16,7 @@ from neighbour_judge import Call, Holdings, Problem, Record, Rule, judge
 from neighbour_scene import CYCLE, NODES, OF_FILE_SYSTEMS, OF_STREAMS, Protocol, Sickness, draw
 from violations import seeds_of
 
-FIXED = "0"
+FIXED = "0,4,5,11,21,31"
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
@@ -43,7 +43,7 @@ def test_the_judge_applies_each_rule() -> None:
     assert broken(firsts=[other, Problem("out_of_files", None)]) == [Rule.UNNAMED]
     stall = draw(CYCLE.index(Sickness.CLIENTS_STALL))
     assert broken(scene=stall, firsts=[None]) == []
-    assert broken(scene=stall, firsts=[None], was_cut=True) == [Rule.UNNAMED]
+    assert broken(scene=stall, firsts=[None], was_short=True) == [Rule.UNNAMED]
     for scar in ({"descriptors": {"n1": 150}}, {"megabytes": {"n1": 120}}, {"connections": {"sick": 100}}, {"not_reused": {"sick": 30}}):
         assert broken(after=dataclasses.replace(held, **scar)) == [Rule.SCARRED]
 
