@@ -7,6 +7,7 @@ import dataclasses
 import http.client
 import os
 import re
+import select
 import socket
 import ssl
 import struct
@@ -63,6 +64,12 @@ class Door:
             raise Refused(f"status {status.decode()}")
 
 
+def has_ended(connection: socket.socket) -> bool:
+    poller = select.poll()
+    poller.register(connection, select.POLLRDHUP)
+    return bool(poller.poll(0))
+
+
 class Client:
     """Makes one call after the other."""
 
@@ -80,16 +87,15 @@ class Client:
 
     def call(self, path: str = ECHO) -> str | None:
         """Why the call has failed, or None."""
-        # HTTP lets a server close a connection between two requests, so clients try again on a new one.
-        may_repeat = self._connection is not None and not self.is_stream
+        # HTTP lets a server close a connection between two requests. A close after the request has left is a failure.
+        if self._connection and not self.is_stream and has_ended(self._connection):
+            self.close()
         body = os.urandom(16).hex().encode() if self.posts else b""
         try:
             if self._exchange(path, body) != body:
                 raise Refused("a closed connection or other bytes")
         except (OSError, Refused, http.client.HTTPException, h2.exceptions.ProtocolError) as error:
             self.close()
-            if may_repeat and isinstance(error, ConnectionError):
-                return self.call(path)
             return str(error) if isinstance(error, Refused) else type(error).__name__
         if not self.keeps:
             self.close()
@@ -116,6 +122,8 @@ class Client:
             with http.client.HTTPResponse(self._connection) as response:
                 response.begin()
                 status, answer = response.status, response.read()
+            if response.will_close:
+                self.close()
         if status != 200:
             raise Refused(f"status {status}")
         return answer

@@ -72,6 +72,8 @@ package final class CommandProbe: EventHandler {
           let (near, far) = try Socket.pair()
           let output = Socket(adopting: near)
           defer { close(far) }
+          // Programs take EAGAIN on their output for a failure.
+          _ = fcntl(far, F_SETFL, 0)
           if let input {
             _ = input.withUnsafeBytes { Socket.write(near, $0) }
             output.shutdownWrite()

@@ -14,6 +14,8 @@ final class SocketPool: Sendable {
     var ready: [Int32] = []
     /// The number of sockets requested from the helper process and not yet received.
     var awaited: Int = 0
+    /// A suspended helper would hold up the proxy at each connection, so it is not waited for again until it has answered.
+    var isSilent: Bool = false
   }
 
   private let helper: Int32
@@ -36,7 +38,10 @@ final class SocketPool: Sendable {
     state.withLock { state in
       if state.ready.count < size / 2 { collect(&state, within: .zero) }
       // A burst has emptied the pool. Wait for new sockets, which take only microseconds to create.
-      if state.ready.isEmpty { collect(&state, within: SocketLimits.privateNetworkTimeout) }
+      if state.ready.isEmpty, !state.isSilent {
+        state.isSilent = state.awaited > 0
+        collect(&state, within: SocketLimits.privateNetworkTimeout)
+      }
       let taken = state.ready.popLast()
       refill(&state)
       return taken
@@ -45,6 +50,7 @@ final class SocketPool: Sendable {
 
   private func collect(_ state: inout State, within timeout: Duration) {
     guard state.awaited > 0, let received = Self.receive(helper, within: timeout) else { return }
+    state.isSilent = false
     state.ready += received
     // An empty response means that the helper could not create any sockets.
     state.awaited -= received.isEmpty ? state.awaited : min(state.awaited, received.count)

@@ -506,7 +506,10 @@ extension HTTP1Downstream: Downstream {
         if event == .end { return .end }
         if canRead, !mayReadOn() { return .needMore }
       }
-      guard fill() else { return .needMore }
+      if fill() { continue }
+      // If the upstream has asked for the body, no further event of this socket will come to notice the client's end.
+      if peerClosed, !isProcessing { worker.resumeNextTurn(self) }
+      return .needMore
     }
   }
 
