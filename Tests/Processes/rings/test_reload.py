@@ -21,6 +21,7 @@ import sys
 
 import needs
 import pytest
+from load import Load
 from mesh import eventually, has_ended
 from replaceable import ReplaceableMesh, has_ipv6
 from steady_load import answers, connect, failure_of_request, no_request_fails, observed_during_reloads, unfinished_request
@@ -192,6 +193,31 @@ def test_a_tcp_connection_outlasts_reloads_of_both_nodes(mesh):
             for sender, receiver in ((near, far), (far, near)):
                 sender.sendall(b"x")
                 assert receiver.recv(1) == b"x"
+
+
+@pytest.mark.long
+def test_a_reload_that_renumbers_private_networks_fails_no_tcp_call(stopped):
+    def is_greeted():
+        with contextlib.suppress(OSError), socket.create_connection((stopped.addresses["n2"], 5432)) as connection:
+            return connection.recv(2) == b"hi"
+        return False
+
+    greeter = "import socket\nserver = socket.create_server(('', 9003))\nwhile True: server.accept()[0].sendall(b'hi')"
+    stopped.start()
+    # The first network goes, so the next process gives its number to the second.
+    assert stopped.run("first", 9002, ["true"], "n1", ["--capture", "private"]).wait() == 0
+    stopped.run("database", 9003, [sys.executable, "-c", greeter], "n1", ["--protocol", "tcp", "--capture", "private"])
+    stopped.run("client", 9004, [], "n2", ["--forward", "5432=database:9003", "--health-exec", "true"])
+    late = stopped.run("late", 9005, [], "n1", ["--health-exec", "true"])
+    stopped.await_endpoints(3)
+    eventually(is_greeted, "the database answers", 60)
+    with Load(is_greeted, pause=0.005) as load:
+        # The old process serves while the new one waits for this workload.
+        late.send_signal(signal.SIGSTOP)
+        stopped.json("node", "reload", node="n1")
+        late.send_signal(signal.SIGCONT)
+        load.advance(50)
+    assert all(load.results)
 
 
 def test_the_drain_time_ends_the_old_process(mesh):

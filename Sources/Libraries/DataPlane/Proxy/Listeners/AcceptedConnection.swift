@@ -15,7 +15,9 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler, St
   private(set) var caller: DownstreamConnectionInfo
   private let worker: Worker
   private let port: ListeningPort
-  private let acceptedAt: Instant
+  /// When the client connected, moved on by the time for which its handshake has waited for the node.
+  private var clientsTimeBegan: Instant
+  private var awaitsStepSince: Instant?
   private let state: ServingState
   private var phase = Phase.handshake
   /// The plain socket, until TLS begins and `stream` takes it over.
@@ -36,7 +38,7 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler, St
     self.socket = consume socket
     self.worker = worker
     self.port = port
-    acceptedAt = worker.loop.now
+    clientsTimeBegan = worker.loop.now
     state = worker.state
     caller = DownstreamConnectionInfo(peer, connectedTo: local, isTLS: false, on: port)
   }
@@ -262,9 +264,11 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler, St
     guard let hasBegun = stream?.tls?.hasBegun else { return }
     guard worker.loop.mayStep(self, in: port.lane(for: hasBegun ? .begunHandshakes : .newHandshakes)) else {
       // A client that has ended before it got an answer cannot finish the handshake, so spare the work.
-      if hasClientEnded, !hasBegun { fail("the client ended before its handshake began") }
+      if hasClientEnded, !hasBegun { return fail("the client ended before its handshake began") }
+      awaitsStepSince = awaitsStepSince ?? worker.loop.now
       return
     }
+    if let since = awaitsStepSince.take() { clientsTimeBegan = clientsTimeBegan + (worker.loop.now - since) }
     guard let result = stream?.handshake() else { return }
     switch result {
     case .wouldBlock: return
@@ -415,7 +419,10 @@ final class AcceptedConnection: ClientConnection, EventHandler, TimerHandler, St
   }
 
   func report(to census: inout Census) {
-    census.addSilent(caller, on: socket?.descriptor ?? stream?.descriptor, since: acceptedAt, end: close)
+    guard awaitsStepSince == nil else {
+      return census.add(Holding(holder: .waitingClients, use: .silent, standstill: .zero, end: close), of: caller)
+    }
+    census.addSilent(caller, on: socket?.descriptor ?? stream?.descriptor, since: clientsTimeBegan, end: close)
   }
 
   func adopt(_ state: ServingState) {}

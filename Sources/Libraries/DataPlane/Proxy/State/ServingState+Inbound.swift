@@ -131,9 +131,17 @@ extension ServingState {
   func tunnelTarget(_ asked: InboundTarget, host: [UInt8], port: UInt16) -> InboundTarget? {
     guard snapshot.localWorkloads.indices.contains(asked.localWorkload) else { return nil }
     let workload = snapshot.localWorkloads[asked.localWorkload]
-    guard workload.address.utf8.elementsEqual(host), snapshot.workloads.indices.contains(workload.workload) else { return nil }
+    guard workload.address.utf8.elementsEqual(host) || Self.mayBeOtherNumber(host, of: workload),
+      snapshot.workloads.indices.contains(workload.workload)
+    else { return nil }
     let facts = snapshot.workloads[workload.workload]
     return inboundTarget(serverName: Array("\(port).\(facts.name).\(facts.namespace).workload.mesh".utf8))
+  }
+
+  /// Each process numbers the private networks anew, so during a reload a caller may know the other process's loopback address.
+  private static func mayBeOtherNumber(_ host: [UInt8], of workload: LocalWorkload) -> Bool {
+    IPAddress(workload.address).flatMap(PrivateNetworks.at) != nil
+      && IPAddress(String(decoding: host, as: UTF8.self))?.isLoopback == true
   }
 
   /// The port of a workload of this node by its own address, or by the name of a service that it stands behind.
