@@ -30,6 +30,17 @@ import Testing
     #expect(contested.0 && contested.1 == .stillest(5))
   }
 
+  @Test func `unanswered calls count for more than a pool of answered connections`() {
+    func holder(pool: Int, hanging: Int, for time: Duration) -> Holder? {
+      let pooled = Holding(holder: healthy, use: .call, standstill: .seconds(60), isAnswered: true, end: {})
+      let hung = Holding(holder: sick, use: .call, standstill: time, end: {})
+      return counted([Array(repeating: pooled, count: pool) + Array(repeating: hung, count: hanging)], beyond).holder
+    }
+    #expect(holder(pool: 40, hanging: 25, for: .zero) == sick)
+    #expect(holder(pool: 50, hanging: 15, for: .seconds(2)) == sick)
+    #expect(holder(pool: 60, hanging: 5, for: .seconds(2)) == healthy)
+  }
+
   @Test func `a holder may use the whole limit, except right after it has paid`() {
     var shortage = counted([holdings(65, of: sick)], beyond)
     let full = Supply(limit: 64, excess: 0)

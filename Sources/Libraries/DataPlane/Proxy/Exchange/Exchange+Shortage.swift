@@ -26,6 +26,7 @@ extension Exchange {
       holder: holder, use: isTrickling ? .trickling : .call, standstill: now - max(info.began, body.movedAt, responseMoved),
       age: now - info.began, connections: 0, files: pipeline?.pending == nil ? 0 : 1, end: end)
     guard let upstream = attempt.upstream else { return holding }
+    holding.isAnswered = responseMoved != .zero && upstream.pendingOutput == 0 && client?.pendingOutput == 0
     holding.queuedBytes = upstream.pendingOutput + upstream.heldBytes
     if let own = upstream as? HTTP1Upstream {
       holding.files = 1

@@ -148,7 +148,7 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
     timer = worker.loop.schedule(at: deadline, self)
   }
 
-  func resumeStep() { if phase == .exchange { process() } }
+  func resumeStep() { if phase != .closed { process() } }
 
   // MARK: Progress
 
@@ -380,13 +380,11 @@ final class HTTP1Downstream: ClientConnection, EventHandler, TimerHandler, TurnH
   /// Reads and drops the client's further bytes. Unread bytes would make the kernel reset the connection, which destroys the response
   /// (RFC 9112 9.6). Also, a client that sends its whole request before it reads would block forever.
   private func swallow() {
-    var reads = 0
     while phase == .closing || phase == .lingering {
       input?.removeAll()
+      if canRead, !worker.loop.mayStep(self, in: caller.port.lane(for: .refusedUploads)) { return }
       guard fill() else { break }
       if phase == .lingering { setDeadline(min(ProxyLimits.lingerPause, lingersUntil - worker.loop.now)) }
-      reads += 1
-      if reads == ProxyLimits.readsPerTurn { return worker.resumeNextTurn(self) }
     }
     if phase == .lingering, peerClosed { close() }
   }

@@ -83,7 +83,7 @@ final class HTTP2DownstreamConnection: ClientConnection, TimerHandler {
     // It counts no descriptor, so that a shortage of those ends single streams.
     var whole = Holding(
       holder: holder, use: .call, standstill: streams.map(\.standstill).min() ?? waited, age: waited, files: 0,
-      queuedBytes: unsent
+      queuedBytes: unsent, isAnswered: unsent == 0 && streams.allSatisfy(\.isAnswered)
     ) { [self] in
       for stream in streams { stream.end() }
       if unsent > 0 { reset() } else { close() }

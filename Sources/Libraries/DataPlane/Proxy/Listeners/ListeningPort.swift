@@ -7,7 +7,7 @@ import Traffic
 /// One listener on one worker, with a socket if that worker accepts. Its connections refer to it to learn their purpose.
 final class ListeningPort: EventHandler, TimerHandler, TurnHandler {
   /// The kinds of long work that a port's clients cause. Handshakes that have begun do not wait behind new ones.
-  enum Work: Int { case newHandshakes, begunHandshakes, uploads }
+  enum Work: Int { case newHandshakes, begunHandshakes, uploads, refusedUploads }
 
   let listener: ProxyListener
   let isGateway: Bool

@@ -49,6 +49,7 @@ struct Census {
 struct HoldingSums: Sendable {
   /// An idle connection counts both for the service that it has called last and for the waiting clients.
   private(set) var held: [Holder: Int] = [:]
+  private(set) var blame: [Holder: Int] = [:]
   private var idle: [Holder: Int] = [:]
   private var spare: Int
 
@@ -59,7 +60,11 @@ struct HoldingSums: Sendable {
       let amount = holding.amount(of: resource)
       guard amount > 0 else { continue }
       held[holding.holder, default: 0] += amount
-      if !holding.isCall, holding.holder != .waitingClients { held[.waitingClients, default: 0] += amount }
+      blame[holding.holder, default: 0] += holding.blame(for: resource)
+      if !holding.isCall, holding.holder != .waitingClients {
+        held[.waitingClients, default: 0] += amount
+        blame[.waitingClients, default: 0] += amount
+      }
       if holding.isSpare {
         self.spare += amount
       } else if holding.use == .idle {
@@ -70,6 +75,7 @@ struct HoldingSums: Sendable {
 
   mutating func add(_ other: HoldingSums) {
     held.merge(other.held, uniquingKeysWith: +)
+    blame.merge(other.blame, uniquingKeysWith: +)
     idle.merge(other.idle, uniquingKeysWith: +)
     spare += other.spare
   }

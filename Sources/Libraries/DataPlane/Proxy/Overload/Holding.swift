@@ -42,6 +42,8 @@ struct Holding {
   var files: Int = 1
   /// The bytes that their receiver has not taken, in the node and in its sockets.
   var queuedBytes: Int = 0
+  /// A stream whose server has spoken last and whose bytes are all delivered, such as a database connection in a pool.
+  var isAnswered: Bool = false
   let end: () -> Void
 
   var isCall: Bool { use == .call || use == .trickling }
@@ -53,6 +55,17 @@ struct Holding {
     case .files: files
     case .memory: queuedBytes + (isCall ? OverloadLimits.callBytes : OverloadLimits.waitingBytes)
     }
+  }
+
+  /// Whether somebody has owed it an answer, or the reading of its bytes, for a long time.
+  var isStuck: Bool { isPending && standstill >= OverloadLimits.stallTime }
+
+  private var isPending: Bool { use == .silent || (isCall && !isAnswered) }
+
+  /// How much it counts against its holder. Calls that hang cause a shortage, even beside a larger pool of healthy connections.
+  func blame(for resource: Resource) -> Int {
+    let weight: Int = isStuck ? OverloadLimits.stuckWeight : isPending ? OverloadLimits.pendingWeight : 1
+    return amount(of: resource) * (resource == .memory ? 1 : weight)
   }
 
   /// Whether it may go in any shortage, whoever has caused that.

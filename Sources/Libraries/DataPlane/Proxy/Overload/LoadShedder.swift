@@ -161,7 +161,7 @@ final class LoadShedder {
     var ended: [Holding] = yielding.sorted { $0.standstill > $1.standstill }.covering(wanted, of: resource)
     let calls: [Holding] = census.holdings.filter { $0.use == .call }
     let hasDropped: Bool = resource == .memory && dropBacklogs(of: calls, in: shortage)
-    if let holder, let debt, !hasDropped { ended += collect(debt, from: calls, of: holder, in: resource) }
+    if let holder, let debt, !hasDropped { ended += collect(debt, from: calls, of: holder, in: resource, supply) }
     for holding in ended {
       if holding.isCall { worker.counters.streamsDropped += 1 } else { worker.counters.connectionsEvicted += 1 }
       holding.end()
@@ -173,13 +173,17 @@ final class LoadShedder {
     if resource == .memory, hasDropped || !ended.isEmpty { Allocator.returnFreePages() }
   }
 
-  private func collect(_ debt: Shortage.Debt, from calls: [Holding], of holder: Holder, in resource: Resource) -> [Holding] {
+  private func collect(_ debt: Shortage.Debt, from calls: [Holding], of holder: Holder, in resource: Resource, _ supply: Supply)
+    -> [Holding]
+  {
     let own: [Holding] = calls.filter { $0.holder == holder }
     switch debt {
     case .newest(let amount): return own.sorted { $0.age < $1.age }.covering(ownShare(of: amount), of: resource)
     case .stillest(let amount):
-      overload.withShortage(of: resource) { $0.notePayment(by: holder, at: now) }
-      return own.sorted { $0.standstill > $1.standstill }.covering(ownShare(of: amount), of: resource)
+      // While the overdraft has room for the others, healthy calls may end by themselves.
+      let payable: [Holding] = resource == .memory || supply.isBlocked ? own : own.filter(\.isStuck)
+      if !payable.isEmpty { overload.withShortage(of: resource) { $0.notePayment(by: holder, at: now) } }
+      return payable.sorted { $0.standstill > $1.standstill }.covering(ownShare(of: amount), of: resource)
     }
   }
 

@@ -58,6 +58,9 @@ public struct OverloadLimits: Sendable, Hashable {
   /// A holder causes a shortage only if it has the limit divided by this number, or by the second before all workers have counted.
   static let holderShare: Int = 10
   static let evidentHolderShare: Int = 3
+  /// How many times a call counts against its holder while it awaits an answer, and once it is stuck.
+  static let pendingWeight: Int = 2
+  static let stuckWeight: Int = 4
   /// A service is not refused while the limit divided by this number can be freed without ending a call.
   static let ampleSpareShare: Int = 4
   /// New clients may overdraw the connections by the limit divided by this number, and at least by the second.

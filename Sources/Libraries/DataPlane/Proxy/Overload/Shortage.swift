@@ -14,7 +14,7 @@ struct Supply {
 /// Decides who pays while one resource is at its limit.
 ///
 /// The service that holds the most gets no new calls beyond the limit. It keeps its calls as long as no other service is called.
-/// Otherwise it loses some, and gets no new ones for a moment.
+/// Otherwise it loses some that are stuck, or any if new clients have no room, and then gets no new ones for a moment.
 struct Shortage: Sendable {
   /// Which of the holder's calls have to end.
   enum Debt: Equatable {
@@ -64,7 +64,8 @@ struct Shortage: Sendable {
     for part in byWorker.values { sums.add(part) }
     if byWorker.count >= workers || now - began >= OverloadLimits.clientGrace { isCounted = true }
     // A service wins a tie with the waiting clients, which are then its own.
-    let biggest = sums.held.max { ($0.value, $0.key.service == nil ? 0 : 1) < ($1.value, $1.key.service == nil ? 0 : 1) }
+    let shares: [Holder: Int] = isCounted ? sums.blame : sums.held
+    let biggest = shares.max { ($0.value, $0.key.service == nil ? 0 : 1) < ($1.value, $1.key.service == nil ? 0 : 1) }
     let least: Int = max(1, supply.limit / (isCounted ? OverloadLimits.holderShare : OverloadLimits.evidentHolderShare))
     holder = biggest.flatMap { $0.value >= least ? $0.key : nil }
     if holder != nil { heldUntil = now + OverloadLimits.barTime }

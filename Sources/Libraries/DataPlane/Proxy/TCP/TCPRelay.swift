@@ -89,6 +89,7 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
   private var isPumping = false
   private var mustPumpAgain = false
   private var isOver = false
+  private var hasServerSpokenLast: Bool = false
   private var failure: Failure?
   /// Set once one direction has ended before the other.
   private var timer = TimerToken.none
@@ -102,6 +103,8 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
 
   /// Adds the relay's pipes, and the bytes that wait in it and in its ends.
   func add(to holding: inout Holding, in census: Census) {
+    let isHeldUp: Bool = up.waitsForSink || down.waitsForSink || (down.isBulk && client.undeliveredBytes > 0)
+    holding.isAnswered = hasServerSpokenLast && !isHeldUp
     for flow in [up, down] {
       if flow.pipe != nil { holding.files += 2 }
       guard census.weighs, !isOver else { continue }
@@ -126,6 +129,7 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
     up.moved = UInt64(heard.count)
     down.held = client.greeting + answered
     down.moved = UInt64(answered.count)
+    hasServerSpokenLast = !answered.isEmpty
     client.observer = self
     server.observer = self
     pump()
@@ -142,7 +146,7 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
       return
     }
     isPumping = true
-    let before = up.moved &+ down.moved
+    let before = (up: up.moved, down: down.moved)
     var budget = ProxyLimits.relayBytesPerTurn
     repeat {
       mustPumpAgain = false
@@ -153,7 +157,10 @@ final class TCPRelay: TCPEndObserver, TurnHandler, TimerHandler {
     guard !isOver else { return }
     client.flush()
     server.flush()
-    if up.moved &+ down.moved != before { observer?.relayMoved(bytesFromServer: down.moved) }
+    if (up.moved, down.moved) != before {
+      hasServerSpokenLast = down.moved != before.down
+      observer?.relayMoved(bytesFromServer: down.moved)
+    }
     if failure != nil {
       awaitDelivery()
     } else if up.isDone && down.isDone {

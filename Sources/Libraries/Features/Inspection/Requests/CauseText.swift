@@ -116,12 +116,12 @@ struct CauseText {
     case .overload where (1..<500).contains(result.status):
       (
         .overloaded, "The node was short of memory, connections or open files, and ended this call to make room.",
-        "See why the call stood still. mesh-node status names the limit that was reached."
+        "See why the call stood still. The node's log names the limit that was reached."
       )
     case .overload:
       (
         .overloaded, "There was no memory, connection or open file left for it on \(node).",
-        "mesh-node status names the limit that was reached."
+        "The node's log names the limit that was reached."
       )
     case .noLocalPort:
       (
