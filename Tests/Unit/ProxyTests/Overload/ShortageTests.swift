@@ -22,12 +22,14 @@ import Testing
     return shortage
   }
 
-  @Test func `the holder loses calls only once another service is called`() {
+  @Test func `the holder loses calls only once other services need the room`() {
     var shortage = counted([holdings(8, of: healthy), holdings(57, of: sick)], beyond)
     let alone = (shortage.admits(sick, beyond, at: start), shortage.debt(beyond, at: start))
     #expect(shortage.holder == sick && !alone.0 && alone.1 == nil)
     let contested = (shortage.admits(healthy, beyond, at: start), shortage.debt(beyond, at: start))
-    #expect(contested.0 && contested.1 == .stillest(5))
+    #expect(contested.0 && contested.1 == nil)
+    let tight = shortage.debt(Supply(limit: 64, excess: 4, overdraft: 8), at: start)
+    #expect(tight == .stillest(8))
   }
 
   @Test func `unanswered calls count for more than a pool of answered connections`() {

@@ -182,7 +182,7 @@ final class LoadShedder {
     case .stillest(let amount):
       // While the overdraft has room for the others, healthy calls may end by themselves.
       let payable: [Holding] = resource == .memory || supply.isBlocked ? own : own.filter(\.isStuck)
-      if !payable.isEmpty { overload.withShortage(of: resource) { $0.notePayment(by: holder, at: now) } }
+      if resource == .memory { overload.withShortage(of: resource) { $0.notePayment(by: holder, at: now) } }
       return payable.sorted { $0.standstill > $1.standstill }.covering(ownShare(of: amount), of: resource)
     }
   }

@@ -71,7 +71,7 @@ public struct OverloadLimits: Sendable, Hashable {
   static let unreadGrace: Duration = .seconds(2)
   /// A connection without a call for this long is evicted in any shortage.
   static let longIdle: Duration = .seconds(10)
-  /// How long a service that has lost calls gets no new ones.
+  /// How long a service that has lost calls for memory gets no new ones.
   static let barTime: Duration = .seconds(1)
   /// How long a holder's calls may keep new clients from being accepted.
   static let clogTime: Duration = .milliseconds(100)

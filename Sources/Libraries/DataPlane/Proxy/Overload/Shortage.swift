@@ -9,12 +9,14 @@ struct Supply {
   var overdraft: Int = .max
 
   var isBlocked: Bool { excess >= overdraft }
+  /// Whether half of the overdraft is used.
+  var isTight: Bool { excess >= min(overdraft, limit / OverloadLimits.overdraftShare) / 2 }
 }
 
 /// Decides who pays while one resource is at its limit.
 ///
-/// The service that holds the most gets no new calls beyond the limit. It keeps its calls as long as no other service is called.
-/// Otherwise it loses some that are stuck, or any if new clients have no room, and then gets no new ones for a moment.
+/// The service that holds the most gets no new calls beyond the limit. It keeps its calls until other services need much of the
+/// overdraft. Then it loses some that are stuck, or any if new clients have no room.
 struct Shortage: Sendable {
   /// Which of the holder's calls have to end.
   enum Debt: Equatable {
@@ -71,7 +73,7 @@ struct Shortage: Sendable {
     if holder != nil { heldUntil = now + OverloadLimits.barTime }
   }
 
-  /// The holder that has just lost calls, if any.
+  /// The holder that has just lost calls for memory, if any. It gets no new ones for a moment, since they would fill before the next measurement.
   func payer(at now: Instant) -> Holder? { payment.flatMap { now < $0.barredUntil ? $0.holder : nil } }
 
   mutating func notePayment(by holder: Holder, at now: Instant) { payment = (holder, now + OverloadLimits.barTime) }
@@ -96,7 +98,9 @@ struct Shortage: Sendable {
   mutating func debt(_ supply: Supply, at now: Instant) -> Debt? {
     let wasCloggedSince: Instant? = cloggedSince.take()
     guard let holder, holder.service != nil, !hasEnoughSpare(beside: holder, supply) else { return nil }
-    if now < contestedUntil { return .stillest(supply.excess + supply.limit / OverloadLimits.evictionShare) }
+    if now < contestedUntil, resource == .memory || supply.isTight {
+      return .stillest(supply.excess + supply.limit / OverloadLimits.evictionShare)
+    }
     guard supply.isBlocked, sums.held[.waitingClients, default: 0] <= supply.overdraft / 2 else { return nil }
     cloggedSince = wasCloggedSince ?? now
     return now - (cloggedSince ?? now) >= OverloadLimits.clogTime ? .newest(supply.excess - supply.overdraft / 2) : nil
