@@ -31,6 +31,7 @@ from replaceable import has_ipv6
 from steady_load import observed_during_reloads
 from xds_mesh import ONE_THREAD, SIDECAR, XDSMesh, becomes, request
 
+pytestmark = pytest.mark.grpc
 SECRET = "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.Secret"
 ACCOUNT = "spiffe://cluster.local/ns/default/sa/"
 SUBSETS = [{"name": version, "labels": {"version": version}} for version in ("v1", "v2", "v3", "v9")]
